@@ -165,12 +165,15 @@ def termination_blockers(
     processes: Collection[str] = LAUNCH_AND_TERMINATE,
     *,
     empty_instances: Collection[str] = (),
+    is_stopping: bool = False,
 ) -> Iterator[str]:
     """Yield what would keep a group from replacing its instances, each with the command that fixes it.
 
     Args:
         processes: The scaling processes that must not be suspended.
         empty_instances: The retained instances that are known to hold no needed data. They share one command.
+        is_stopping: Whether a stop waits for these instances. Leaving standby would then raise the size from 0 to 1,
+            and so shrink the cluster to one voter.
     """
     retained = [
         instance["InstanceId"]
@@ -186,13 +189,17 @@ def termination_blockers(
         if instance_id in empty:
             continue
         state = instance["LifecycleState"]
-        if state in {"EnteringStandby", "Standby"}:
+        is_on_standby = state in {"EnteringStandby", "Standby"}
+        if is_on_standby and is_stopping:
+            yield f"{instance_id} is on standby. To complete the stop: {terminate_command(instance_id)}"
+        elif is_on_standby:
             yield (
                 f"{instance_id} is on standby: aws autoscaling exit-standby {group_option} --instance-ids {instance_id}"
             )
         if state == "Terminating:Retained":
             yield f"{instance_id} is retained after an abandoned termination: {terminate_command(instance_id)}"
-        elif instance.get("ProtectedFromScaleIn"):  # the command for a retained instance works despite protection
+        # Protection does not delay a termination that has begun, and AWS no longer lets anyone remove it.
+        if instance.get("ProtectedFromScaleIn") and not state.startswith(("Terminating", "Terminated")):
             yield (
                 f"{instance_id} is protected from scale-in: aws autoscaling set-instance-protection {group_option} "
                 f"--instance-ids {instance_id} --no-protected-from-scale-in"

@@ -34,6 +34,14 @@ def suspend(group, *processes):
     group._group.suspended |= set(processes)
 
 
+def detach(group, *instance_ids):
+    """Detach instances, which keep running. The group launches their replacements."""
+    group.api.detach_instances(
+        AutoScalingGroupName=group.name, InstanceIds=list(instance_ids), ShouldDecrementDesiredCapacity=False
+    )
+    group.advance()
+
+
 def deny_describing_hooks(group):
     def describe(**_request):
         raise aws_error("AccessDenied", 403)

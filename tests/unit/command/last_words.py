@@ -44,13 +44,13 @@ def is_accomplished(result, cluster):
     """Whether the cluster is in the state that the command was meant to reach."""
     match result.command:
         case "stop":
-            return not cluster.running_instances()
+            return not _running_in_group(cluster) and not cluster.world.write()
         case "start":
             return is_healthy(cluster)
         case "restore":
             return is_healthy(cluster) and _has_restored_data(result, cluster)
         case "destroy":
-            return cluster.stack_status == "DELETE_COMPLETE" and not cluster.running_instances()
+            return cluster.stack_status == "DELETE_COMPLETE" and not _running_in_group(cluster)
         case "backup":
             return True
     raise AssertionError(f"the goal of this command is unknown: {result.line}")
@@ -75,11 +75,16 @@ def began_with(cluster, name):
 
 
 def is_healthy(cluster):
-    """Whether the cluster accepts writes, and has its size, with each voter in service."""
+    """Whether the cluster accepts writes, and has its size, with each voter in service that nobody has set aside."""
     world = cluster.world
-    voters = _voters(cluster)
     serving = world.in_service().intersection(cluster.running_instances())
-    return len(voters) == cluster.size and voters == serving and world.write()
+    voters = _voters(cluster) - (cluster.set_aside - serving)
+    size = world.group.desired if cluster.has_left_standby() else cluster.size
+    return len(voters) == size and voters == serving and world.write()
+
+
+def _running_in_group(cluster):
+    return cluster.instances_in_group().intersection(cluster.running_instances())
 
 
 def _voters(cluster):
@@ -101,7 +106,8 @@ def _check_named_data(result, cluster, before):
     if result.command == "destroy":
         final = _FINAL_DATA.search(result.output)
         assert final, "no snapshot is named"
-        is_unfenced = "Writes cannot be stopped" in result.output
+        is_blocked = cluster.set_aside and "The controller cannot take the final snapshot" in result.output
+        is_unfenced = is_blocked or "Writes cannot be stopped" in result.output
         required = before.data if is_unfenced else clusters[-1].data
         assert cluster.data_of(final[1]) >= required, "the final snapshot lacks writes"
 
@@ -109,7 +115,8 @@ def _check_named_data(result, cluster, before):
 def _check_status(result, cluster):
     headline, _, _ = result.output.partition("\n")
     if result.exit_code == 0:
-        assert _voters(cluster) <= set(cluster.running_instances()), "the status says healthy"
+        running = {*cluster.running_instances(), *cluster.set_aside}
+        assert _voters(cluster) <= running, "the status says healthy"
     if " is stopped" in headline or denies_writes(result.output):
         assert not cluster.world.write(), "the status denies that etcd accepts writes"
 
@@ -128,9 +135,10 @@ def _has_no_quorum(cluster, _before):
     return 2 * len(voters.intersection(cluster.running_instances())) <= len(voters)
 
 
-def _has_failed_snapshot(cluster, before):
+def _cannot_save_data(cluster, before):
     report = cluster.world.store.read().final_snapshot
-    return bool(report and report.error) or _has_no_quorum(cluster, before)
+    is_stop_blocked = bool(cluster.set_aside & _voters(cluster))
+    return bool(report and report.error) or is_stop_blocked or _has_no_quorum(cluster, before)
 
 
 _CLAIMS_OF_ERRORS = {
@@ -138,7 +146,7 @@ _CLAIMS_OF_ERRORS = {
     "nothing was deleted": lambda cluster, _: cluster.stack_status == "CREATE_COMPLETE",
     "no quorum|without a quorum|lost its quorum": _has_no_quorum,
     "somebody has stopped": lambda cluster, _: cluster.world.group.desired == 0,
-    "the data is not saved yet|without one, add --force": _has_failed_snapshot,
+    "the data is not saved yet|without one, add --force": _cannot_save_data,
     "The stop is cancelled": lambda cluster, before: cluster.world.group.desired == before.desired,
     "continues without this command|will keep trying": lambda *_: True,  # the test waits for that
 }

@@ -12,8 +12,10 @@ from etcd_aws_cluster.status.function import add_alarms
 from lab.local_aws.autoscaling.ports import ApiError
 from tests.support.command_harness import CommandHarness
 from tests.support.held_voters import slow_down_final_snapshots
-from tests.support.manual_changes import TERMINATE, change_hooks
+from tests.support.manual_changes import TERMINATE, change_hooks, detach
+from tests.support.operations import add_voter_by_hand, remove_member
 from tests.support.troubles import fail_on_volume_key, refuse_launches
+from tests.unit.command.stopped_cluster import delete_parameters
 
 _MAX_SIZE = 10
 _SNAPSHOT_S = 30
@@ -32,6 +34,7 @@ class EventHarness(CommandHarness):
         taken: The data that each snapshot had when it was taken, by its name.
         after_scaling: Is called whenever Auto Scaling has acted, before the hosts and the controller do.
         lost_image: The ID of the group's image if it is deregistered.
+        set_aside: The names of the voters that a person has put on standby, detached or added by hand.
         repairs: Functions that undo an event, each under a pattern that a message must match to lead an operator to it.
     """
 
@@ -44,6 +47,7 @@ class EventHarness(CommandHarness):
         self.taken = {}
         self.after_scaling = lambda: None
         self.lost_image = None
+        self.set_aside = set()
         self.repairs = {}
         self._steps_of_command = 0
         self._join_alarm_ends_at = 0
@@ -85,6 +89,21 @@ class EventHarness(CommandHarness):
 
     def running_instances(self):
         return [instance.instance_id for instance in self.world.group.instances.values() if instance.is_up]
+
+    def has_left_standby(self):
+        """Whether an instance has left standby beside its replacement, so that AWS has raised the group's size."""
+        return bool(self.set_aside) and self.world.group.desired == self.size + 1
+
+    def instances_in_group(self):
+        """Return the instances that the group lists, except for its warm pool."""
+        instances = self.describe_group()["Instances"]
+        return {instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Warmed")}
+
+    def describe_stacks(self, **request):
+        """A stack's deletion waits neither for a detached instance nor for the warm pool."""
+        if self.stack_status == "DELETE_IN_PROGRESS" and not self.instances_in_group():
+            self.stack_status = "DELETE_COMPLETE"
+        return super().describe_stacks(**request)
 
     def stop_instance(self, instance_id):
         self.world.group.instances.set_state(instance_id, "stopped")
@@ -271,7 +290,59 @@ def lose_the_quorum_after_a_failed_join(cluster):
     cluster.lose_instances(1)
 
 
+def protect_a_member(cluster):
+    cluster.world.group.protect(cluster.world.followers()[0])
+
+
+def put_a_member_on_standby(cluster):
+    instance_id = cluster.world.followers()[0]
+    cluster.world.group.enter_standby(instance_id, is_replaced=True)
+    cluster.world.group.advance()
+    cluster.set_aside.add(instance_id)
+
+
+def detach_a_member(cluster):
+    world = cluster.world
+    instance_id = world.followers()[0]
+
+    def follow_the_runbook():
+        remove_member(world, instance_id)
+        world.group.lose(instance_id)
+
+    detach(world.group, instance_id)
+    cluster.set_aside.add(instance_id)
+    cluster.repairs["an-instance-was-detached"] = follow_the_runbook
+
+
+def add_a_voter_by_hand(cluster):
+    world = cluster.world
+    name = add_voter_by_hand(world)
+
+    def follow_the_runbook():
+        if world.write():
+            remove_member(world, name)
+        else:
+            world.etcd.stop(name)
+            delete_parameters(cluster, "record")
+
+    cluster.set_aside.add(name)
+    cluster.repairs["a-member-was-added-by-hand|an-instance-was-detached"] = follow_the_runbook
+
+
+def add_a_warm_pool(cluster):
+    cluster.world.group.api.put_warm_pool(AutoScalingGroupName="etcd", MinSize=1, MaxGroupPreparedCapacity=4)
+
+
 _BEFORE = Moment.LONG_BEFORE | Moment.JUST_BEFORE
+
+CONSOLE_ACTIONS = {
+    "protected": protect_a_member,
+    "standby": put_a_member_on_standby,
+    "detached": detach_a_member,
+    "added_by_hand": add_a_voter_by_hand,
+    "warm_pool": add_a_warm_pool,
+}
+"""Each of these leaves something that scaling in to zero does not terminate."""
 
 EVENTS = {
     "stopped_member": OutsideEvent(stop_a_member),
@@ -289,6 +360,7 @@ EVENTS = {
     "key_disabled": OutsideEvent(after_a_lost_host(disable_the_volume_key), Moment.LONG_BEFORE, blocks_successor=True),
     "image_deregistered": OutsideEvent(deregister_the_image, Moment.JUST_BEFORE, blocks_successor=True),
     "agent_deleted": OutsideEvent(after_a_lost_host(delete_the_agent), Moment.LONG_BEFORE, blocks_successor=True),
+    **{name: OutsideEvent(action, _BEFORE, harms_new_instances=False) for name, action in CONSOLE_ACTIONS.items()},
     "versioning_suspended": OutsideEvent(
         lambda cluster: cluster.set_versioning("Suspended"),
         Moment.DEPLOYMENT | Moment.JUST_BEFORE | Moment.DURING,

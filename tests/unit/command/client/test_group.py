@@ -25,6 +25,10 @@ def test_an_ordinary_group_can_be_replaced(state: str) -> None:
     assert not list(termination_blockers(group(state)))
 
 
+def test_protection_is_no_obstacle_once_the_termination_has_begun() -> None:
+    assert not list(termination_blockers(group("Terminating:Wait", protected=True)))
+
+
 @pytest.mark.parametrize(
     ("kept", "reason", "command"),
     [
