@@ -2,7 +2,7 @@
 
 import base64
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
@@ -12,15 +12,17 @@ from etcd_aws_cdk.attach.report import Report, check
 from tests.fakes.fake_session import FakeSession, aws_error
 
 ARN = "arn:aws:autoscaling:eu-west-1:111122223333:autoScalingGroup:uuid:autoScalingGroupName/legacy"
-Answer = dict[str, Any] | str
-"""AWS's response to a call, or an error such as ``AccessDenied: not authorized``."""
+Answer = dict[str, Any] | str | Callable[[dict[str, Any]], dict[str, Any]]
+"""AWS's response to a call, an error such as ``AccessDenied: not authorized``, or a function of the request."""
 
 
 def session_with(answers: Mapping[str, Answer], faulty_call=None) -> Any:
     """Return a session with these responses, by operation. botocore checks them against AWS's own model."""
 
-    def respond(model, _request):
+    def respond(model, request):
         answer = answers[model.name]
+        if callable(answer):
+            answer = answer(request)
         if isinstance(answer, str):
             code, message = answer.split(": ")
             raise aws_error(code, 400, message)

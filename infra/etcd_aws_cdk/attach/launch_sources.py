@@ -1,0 +1,82 @@
+"""Reads the launch templates, or the launch configuration, from which an existing group launches new instances."""
+
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any
+
+import boto3
+
+from .user_data import UnreadableUserDataError, decode_user_data
+from .user_data_search import UserData, search_user_data
+
+
+class LaunchSource:
+    """One version of a launch template, or else a launch configuration. AWS is called on first use.
+
+    Args:
+        template: A launch template's specification, as DescribeAutoScalingGroups returns it.
+    """
+
+    def __init__(
+        self, session: boto3.session.Session, template: Mapping[str, str] | None, configuration_name: str = ""
+    ) -> None:
+        self.template = template
+        self._configuration_name = configuration_name
+        self._session = session
+
+    def __str__(self) -> str:
+        if self.template:
+            return f"launch template {self.template['LaunchTemplateId']}, version {_version_of(self.template)}"
+        return f"launch configuration {self._configuration_name}"
+
+    @cached_property
+    def data(self) -> Mapping[str, Any] | None:
+        """The launch template's data, or the launch configuration in the same form; None if it is unknown."""
+        if self.template:
+            versions = self._session.client("ec2").describe_launch_template_versions(
+                LaunchTemplateId=self.template["LaunchTemplateId"], Versions=[_version_of(self.template)]
+            )["LaunchTemplateVersions"]
+            return versions[0]["LaunchTemplateData"] if versions else None
+
+        if self._configuration_name:
+            autoscaling = self._session.client("autoscaling")
+            response = autoscaling.describe_launch_configurations(LaunchConfigurationNames=[self._configuration_name])
+            if configurations := response["LaunchConfigurations"]:
+                configuration = configurations[0]
+                return {**configuration, "SecurityGroupIds": configuration.get("SecurityGroups", [])}
+        return None
+
+    def read_user_data(self) -> UserData:
+        """Decode and search the user data, which is empty if there is none.
+
+        Raises:
+            UnreadableUserDataError: The user data cannot be found or decoded.
+        """
+        if self.data is None:
+            raise UnreadableUserDataError("their launch template or configuration was not found")
+        return search_user_data(decode_user_data(self.data.get("UserData", "")))
+
+
+def launch_sources(session: boto3.session.Session, group: Mapping[str, Any]) -> list[LaunchSource]:
+    """Return each source from which a group can launch instances. There is at least one.
+
+    A mixed instances policy can give some instance types a launch template of their own:
+    https://docs.aws.amazon.com/autoscaling/ec2/APIReference/API_LaunchTemplateOverrides.html
+
+    Args:
+        group: The group as DescribeAutoScalingGroups returns it.
+    """
+    mixed = (group.get("MixedInstancesPolicy") or {}).get("LaunchTemplate") or {}
+    main_template = group.get("LaunchTemplate") or mixed.get("LaunchTemplateSpecification")
+    if not main_template:
+        return [LaunchSource(session, None, group.get("LaunchConfigurationName", ""))]
+
+    templates = [override.get("LaunchTemplateSpecification", main_template) for override in mixed.get("Overrides", [])]
+    if not templates or main_template in templates:
+        templates.insert(0, main_template)
+    sources = [LaunchSource(session, template) for template in templates]
+    return list({str(source): source for source in sources}.values())  # without duplicates
+
+
+def _version_of(template: Mapping[str, str]) -> str:
+    return template.get("Version") or "$Default"
