@@ -7,8 +7,11 @@ from ..settings.recommended import MEMBERSHIP_ONLY
 from ..settings.rules import needed_endpoints, read_settings
 from ..support.subnets import Subnet, find_egress, read_subnets
 from .check import ExistingGroup
+from .guesses import URL_VARIABLES, guess_url_variable
 
-_ANY_SECURITY_GROUP = "sg-00000000"
+UNDECIDED = "..."
+"""The value of a proposed setting that the user has to fill in."""
+_STAND_INS = {"members_security_group_id": "sg-00000000", "controller_tls_source": "ssm:/any"}
 
 
 def propose_settings(group: ExistingGroup) -> dict[str, object]:
@@ -20,8 +23,8 @@ def propose_settings(group: ExistingGroup) -> dict[str, object]:
     values: dict[str, object] = {
         "attach": True,
         "cluster_name": group.name,
-        "vpc_id": group.vpc_id or "...",
-        "members_security_group_id": group.security_group or "...",
+        "vpc_id": group.vpc_id or UNDECIDED,
+        "members_security_group_id": group.security_group or UNDECIDED,
         "etcd_client_scheme": "http",
         "etcd_peer_scheme": "http",
     }
@@ -37,10 +40,12 @@ def propose_settings(group: ExistingGroup) -> dict[str, object]:
             "common. Add all instances to one security group"
         )
 
+    values |= _url_settings(group)
     values |= MEMBERSHIP_ONLY
-    # The other settings are checked even if the user has not chosen the security group yet.
-    security_group = group.security_group or _ANY_SECURITY_GROUP
-    settings = read_settings(_as_context(values | {"members_security_group_id": security_group}))
+
+    # The other settings are checked even if the user has not chosen the security group or the certificate yet.
+    stand_ins = {name: stand_in for name, stand_in in _STAND_INS.items() if values.get(name) == UNDECIDED}
+    settings = read_settings(_as_context(values | stand_ins))
     return _as_context(values | _egress_settings(group, settings))
 
 
@@ -57,6 +62,20 @@ def advise_on_proposal(group: ExistingGroup) -> Iterator[str]:
             f"They have these in common: {shared}"
         )
 
+    for variable in URL_VARIABLES:
+        guess = guess_url_variable(group.user_data_code, variable)
+        if guess.is_doubtful:
+            yield (
+                f"make sure that {KEY_PREFIX}{variable.setting} matches your etcd. {variable.name} is taken to be "
+                f"{guess}"
+            )
+
+    if "controller_tls_source" in _url_settings(group):
+        yield (
+            f'etcd uses https, so replace "..." in {KEY_PREFIX}controller_tls_source with the ARN of a secret that '
+            "has a client certificate for the controller (docs/attach.md#settings-that-must-match-your-etcd)"
+        )
+
     names = ", ".join(KEY_PREFIX + name for name in MEMBERSHIP_ONLY)
     yield (
         f"the proposed settings turn off alarms, backups and the DNS name ({names}). Keep your own backups and "
@@ -66,6 +85,21 @@ def advise_on_proposal(group: ExistingGroup) -> Iterator[str]:
 
 def _as_context(values: dict[str, object]) -> dict[str, object]:
     return {KEY_PREFIX + name: value for name, value in values.items()}
+
+
+def _url_settings(group: ExistingGroup) -> dict[str, object]:
+    """Return the settings for the schemes and ports that the user data gives to the bash container."""
+    values: dict[str, object] = {}
+    for variable in URL_VARIABLES:
+        value = guess_url_variable(group.user_data_code, variable).value
+        if value != variable.default:
+            values[variable.setting] = int(value) if value.isdigit() else value
+
+    if "https" in values.values():
+        values["pki"] = "own"  # otherwise the stack would create a CA that no member trusts
+    if values.get("etcd_client_scheme") == "https":
+        values["controller_tls_source"] = UNDECIDED
+    return values
 
 
 def _egress_settings(group: ExistingGroup, settings: Settings) -> dict[str, str]:
