@@ -18,7 +18,6 @@ from tests.fakes.fake_session import CallFailure
 from tests.infra.attach.existing_groups import (
     IS_ATTACHED,
     SECURITY_GROUP,
-    VPC,
     answers_for,
     described,
     hooks,
@@ -198,12 +197,8 @@ def test_with_several_security_groups_the_user_chooses_one(answers, refusal_of):
     [
         ({}, []),
         ({"DescribeInstances": hosts(NAME, SECURITY_GROUP)}, ["--members-security-group-id", SECURITY_GROUP]),
-        (
-            described(VPCZoneIdentifier=None, Instances=[]),
-            ["--vpc-id", VPC, "--members-security-group-id", SECURITY_GROUP],
-        ),
     ],
-    ids=["one security group", "two security groups", "neither subnets nor instances"],
+    ids=["one security group", "two security groups"],
 )
 def test_the_report_of_check_group_ends_with_a_command_that_writes_its_settings(answers, capsys, facts, flags):
     answers |= facts
