@@ -6,9 +6,12 @@ has the scheduled stop, the other commands, and what the status says.
 
 import re
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
+from etcd_aws.client.ready import require_writable
+from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.metrics import Metric
 from tests.support.manual_changes import detach, remove_retention
 from tests.support.operations import discard, has_all_data, remove_member
@@ -57,6 +60,14 @@ def read_status(cluster):
     return exit_code, " ".join(output.split())
 
 
+def follow_status(cluster):
+    """Carry out the remedies in the status, except for cancelling the stop, and let them take effect."""
+    _, output = cluster.run("status etcd")
+    remedies = "\n".join(line for line in output.splitlines() if "etcd-aws start" not in line)
+    assert ReadingOperator(cluster, lambda run: run()).follow(remedies), output
+    cluster.wait(minutes=10)
+
+
 def succeed(cluster, line):
     exit_code, output = cluster.run(line)
     assert exit_code == 0, output
@@ -86,10 +97,7 @@ def test_a_blocked_stop_keeps_all_voters_and_pages_until_the_printed_remedy_comp
     assert "DataNotSaved" in status
     assert BLOCKERS[action] in status
 
-    _, output = cluster.run("status etcd")
-    remedies = "\n".join(line for line in output.splitlines() if "etcd-aws start" not in line)
-    assert ReadingOperator(cluster, lambda run: run()).follow(remedies)
-    cluster.wait(minutes=10)
+    follow_status(cluster)
     assert_stopped_with_all_data(cluster)
 
 
@@ -125,12 +133,12 @@ def test_terminating_the_retained_instances_ends_a_stop_that_was_blocked_for_a_w
     world.clock.advance(world.policy.longest_hook)
     cluster.wait(minutes=3)
 
-    _, output = cluster.run("status etcd")
-    assert output.count("is retained") == 2
+    _, status = read_status(cluster)
+    assert status.count("is retained") == 2
     assert len(world.voters()) == 3
 
-    ReadingOperator(cluster, lambda run: run()).follow(output)
-    cluster.wait(minutes=10)
+    follow_status(cluster)  # terminates the retained instances
+    follow_status(cluster)  # removes the protection
     assert_stopped_with_all_data(cluster)
 
 
@@ -272,3 +280,20 @@ def test_start_does_not_wait_beside_a_detached_voter_that_is_down(cluster):
 
     remove_member(world, instance_id)
     succeed(cluster, "start etcd")
+
+
+def test_start_does_not_wait_for_a_voter_on_standby_that_is_down(cluster):
+    act(cluster, "standby")
+    cluster.world.stop_for_good("i-0001")
+
+    assert "Healthy members: 3 of 3" in succeed(cluster, "start etcd")
+
+
+def test_a_warm_pool_does_not_make_a_new_clusters_inherited_alarm_look_real():
+    instances = [{"lifecycle": "Pending:Wait"}, {"lifecycle": "Warmed:Stopped"}]
+    status = SimpleNamespace(cluster="etcd", etcd_alarms=[{"kind": "NOSPACE"}], instances=instances)
+    require_writable(status)
+
+    instances[0]["lifecycle"] = "InService"
+    with pytest.raises(CommandError, match="accepts no writes"):
+        require_writable(status)
