@@ -43,6 +43,10 @@ aws() {
   esac
 }
 
+only_parse() {
+  "$PYTHON" -c "import sys; from etcd_aws.cli import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"
+}
+
 etcd-aws() {
   # It would run until Ctrl-C, so show the status once.
   if [ "$1 ${*: -1}" = "status --watch" ]; then
@@ -60,11 +64,9 @@ etcd-aws() {
     # Another page may have dropped etcd's history, and the examples' keys do not exist.
     restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor" answer ;;
     # test_template.py, test_newcomer.py, test_etcd_2.py and test_first_deployment.py run them.
-    template | connect | check-group | pin)
-      "$PYTHON" -c "import sys; from etcd_aws.cli import GROUPS, Parser; Parser(GROUPS).parse(sys.argv[1:])" "$@"
-      ;;
-    # Each page starts without settings.
-    init) command etcd-aws "$@" --force ;;
+    template | connect | check-group | pin) only_parse "$@" ;;
+    # Each page starts without settings. test_etcd_2.py has a group to attach.
+    init) if [[ " $* " = *" --attach "* ]]; then only_parse "$@"; else command etcd-aws "$@" --force; fi ;;
     certificate) as_role etcd-aws "$@" ;;
     # A member may be slow just then.
     status | plan) for _ in {1..9}; do command etcd-aws "$@" && return; sleep 3; done; return 1 ;;
