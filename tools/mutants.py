@@ -105,6 +105,7 @@ AREAS: Final = {
             "etcd_aws/commands/restore/*.py",
             "etcd_aws_cluster/api/loss.py",
             "etcd_aws_cluster/api/restore.py",
+            "etcd_aws_cluster/core/observation/restore_request.py",
             "etcd_aws_cluster/core/rules/restore_checks.py",
             "etcd_aws_cluster/core/rules/restoring.py",
         ],

@@ -22,18 +22,22 @@ def _rule(old: str, new: str) -> tuple[Edit, ...]:
     return core("rules/restoring.py", old, new)
 
 
+def _request(old: str, new: str) -> tuple[Edit, ...]:
+    return core("observation/restore_request.py", old, new)
+
+
 RESTORING_BUGS = (
     # Void requests
     _explored(
         "a restore replaces a cluster that has formed since the question",
         _ON_A_LAPTOP,
-        _rule(" and covers_cluster(request, record)", ""),
+        _request(" and covers_cluster(request, record)", ""),
         "request-second",
     ),
     _explored(
         "a restore is dropped because the cluster that was forming has formed",
         _RACE,
-        _rule(" or has_formed_since(request, record)", ""),
+        _request(" or has_formed_since(request, record)", ""),
         "request-forming",
     ),
     _explored(
@@ -45,13 +49,13 @@ RESTORING_BUGS = (
     _explored(
         "a restore begins although its request has expired",
         _ON_A_LAPTOP,
-        _rule("if is_recent and is_same_cluster", "if is_same_cluster"),
+        _request("if is_recent and is_same_cluster", "if is_same_cluster"),
         "request-expired",
     ),
     _explored(
         "a restore that has failed begins again",
         _DELETED_CHECK,
-        _rule("record.restore_progress.id == request.id:", "record.restore_progress.is_running:"),
+        _request("record.restore_progress.id == request.id:", "record.restore_progress.is_running:"),
         "request-pause",
     ),
     _explored(

@@ -4,11 +4,12 @@ from collections.abc import Sequence
 
 from ..api.payloads import ReplacementReport, RestartingRow
 from ..buckets.snapshots import as_time
+from ..core.facts.limits import REPLACEMENT_INTERVAL_S
 from ..core.facts.policy import Policy
 from ..core.observation.restarts import restarting_instances
 from ..core.observation.view import FormedCluster, View, recorded_membership
 from ..core.rules.publish import current_record
-from ..core.rules.restarting_members import REPLACEMENT_INTERVAL_S, obstacle_to_replacing
+from ..core.rules.restarting_members import obstacle_to_replacing
 from ..core.stored.record import Replacement
 
 

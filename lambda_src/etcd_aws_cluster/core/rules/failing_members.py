@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 from ...api.diagnosis import MemberState
 from ...api.symptoms import FAULT_DESCRIPTIONS, MIN_FAULT_S, Fault
+from ..facts.limits import REPLACEMENT_INTERVAL_S
 from ..facts.model import InstanceId
 from ..observation.diagnosis import MemberHealth, diagnose
 from ..observation.faults import has_failing_disk
@@ -12,7 +13,7 @@ from ..observation.view import FormedCluster
 from ..stored.record import ClusterRecord, Replacement
 from . import actions
 from .actions import Act, Decision, Reason
-from .restarting_members import REPLACEMENT_INTERVAL_S, REPLACEMENT_VALIDITY_S, obstacle_to_losing_voter
+from .restarting_members import REPLACEMENT_VALIDITY_S, obstacle_to_losing_voter
 
 
 def replace_failing_instance(cluster: FormedCluster) -> Decision | None:

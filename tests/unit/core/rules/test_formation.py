@@ -1,6 +1,8 @@
 """How a cluster forms, or is adopted.
 
 The table of single decisions is tests/unit/core/decisions/formation.py.
+
+Also tests lambda_src/etcd_aws_cluster/core/facts/hosts.py.
 """
 
 from __future__ import annotations

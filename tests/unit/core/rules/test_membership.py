@@ -1,6 +1,8 @@
 """How members join and leave a cluster that has a quorum.
 
 The table of single decisions is tests/unit/core/decisions/membership.py.
+
+Also tests lambda_src/etcd_aws_cluster/core/facts/raft_log.py.
 """
 
 from __future__ import annotations
