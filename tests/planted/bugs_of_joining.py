@@ -21,40 +21,38 @@ JOINING_BUGS = (
         "a second member is added before the first has joined",
         "Bayer#24: member count is unequal",
         core(
-            "rules/membership.py",
+            "rules/joining.py",
             "joining = [member for member in cluster.membership.members if member.is_learner or not member.is_started]",
             "joining = ()",
         ),
         "learnerless-lenient",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
         without_check=True,
     ),
     Bug(
         "a new member votes at once",
         "bash container L148, crewjam, etcd-cloud-operator: voters, not learners",
-        core(
-            "rules/membership.py", "    as_learner = cluster.membership.supports_learners\n", "    as_learner = False\n"
-        ),
+        core("rules/joining.py", "    as_learner = cluster.membership.supports_learners\n", "    as_learner = False\n"),
         "replace-3",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
         without_check=True,
     ),
     Bug(
         "a learner is promoted before it has started",
         "etcd before 3.4.24 and 3.5.7; kubeadm#3269",
         core(
-            "rules/membership.py",
+            "rules/joining.py",
             "is_ready = learner.is_started and learner.member_id in cluster.membership.responding",
             "is_ready = True",
         ),
         "replace-3",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
     ),
     Bug(
         "the list is published before the member is added",
         "bash container L137",
         core(
-            "rules/membership.py",
+            "rules/joining.py",
             "    return Act(\n        action=actions.AddMember(",
             "    if all(m.instance != instance.instance_id for m in cluster.record.members):\n"
             "        from dataclasses import replace\n"
@@ -67,12 +65,12 @@ JOINING_BUGS = (
             "    return Act(\n        action=actions.AddMember(",
         ),
         "replace-3",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
     ),
     Bug(
         "the list is not published again",
         "bash container L27: never computed again",
-        core("planner.py", "    _Rule(membership.publish_members),\n", ""),
+        core("planner.py", "    _Rule(publish.publish_members),\n", ""),
         "replace-3",
         (PLANNER,),
     ),
@@ -85,7 +83,7 @@ JOINING_BUGS = (
             "_entry(view, previous, membership, member) for member in membership.members if member.is_started)",
         ),
         "replace-3",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
         without_check=True,
     ),
     Bug(
@@ -103,18 +101,18 @@ JOINING_BUGS = (
     Bug(
         "a new instance uses the member of a terminated one",
         "bash container L152; etcd#9616",
-        core("rules/membership.py", "    if holder:\n", "    if False:\n"),
-        tests=(MEMBERSHIP,),
+        core("rules/joining.py", "    if holder:\n", "    if False:\n"),
+        tests=MEMBERSHIP,
     ),
     Bug(
         "the controller waits forever for a learner",
         "KubeadmControlPlane: any learner blocks every operation",
         core(
-            "rules/membership.py",
+            "rules/joining.py",
             "    return waited_s >= cluster.policy.join_timeout.total_seconds()",
             "    return False",
         ),
-        tests=(MEMBERSHIP,),
+        tests=MEMBERSHIP,
     ),
     Bug(
         "all changes go to the same voter",
@@ -131,20 +129,20 @@ JOINING_BUGS = (
             "if urlsplit(status.endpoint).hostname not in ignored_addresses",
             "if ignored_addresses or True",
         ),
-        tests=(MEMBERSHIP,),
+        tests=MEMBERSHIP,
     ),
     Bug(
         "a voter for which the quorum waits is published only in a cluster of one",
         "with etcd 2, a voter can die while another is added",
         core("observation/view.py", "len(statuses) < majority(len(recorded_ids))", "len(recorded_ids) != 1"),
         "learnerless-grow",
-        (MEMBERSHIP,),
+        MEMBERSHIP,
     ),
     Bug(
         "a second voter is added before its host is up",
         "bash container L148; etcd#3505",
-        core("rules/membership.py", "if adds_second_voter and", "if False and"),
-        tests=(MEMBERSHIP,),
+        core("rules/joining.py", "if adds_second_voter and", "if False and"),
+        tests=MEMBERSHIP,
     ),
     Bug(
         "a member list without a quorum is used",

@@ -253,7 +253,7 @@ def test_a_failed_move_is_read_from_the_controllers_log(obstruct, has_failed):
 
 
 def test_a_controller_that_never_tries_the_move_has_no_failed_move(monkeypatch):
-    monkeypatch.setattr("etcd_aws_cluster.core.rules.leadership._postpone_replacement", lambda *_: None)
+    monkeypatch.setattr("etcd_aws_cluster.core.rules.leadership.postpone_replacement", lambda *_: None)
     world = formed()
     world.etcd.fail_next("move_leadership")
     lose_response_to_write(world, "generation")

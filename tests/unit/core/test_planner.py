@@ -16,11 +16,13 @@ from tests.unit.core.decisions import (
     defragmentation_memory,
     final_snapshot,
     formation,
-    membership,
+    joining,
+    leaving,
     planner,
+    replacing,
     scale_to_zero,
 )
-from tests.unit.core.decisions.views import paused
+from tests.unit.core.decisions.views import HTTPS, paused
 from tests.world import formed
 
 TABLES = (
@@ -29,9 +31,12 @@ TABLES = (
     (POLICY, defragmentation_memory.CASES),
     (POLICY, final_snapshot.CASES),
     (POLICY, formation.CASES),
-    (POLICY, membership.CASES),
-    (membership.HTTPS, membership.HTTPS_CASES),
+    (POLICY, joining.CASES),
+    (HTTPS, joining.HTTPS_CASES),
+    (POLICY, leaving.CASES),
     (POLICY, planner.CASES),
+    (POLICY, replacing.CASES),
+    (HTTPS, replacing.HTTPS_CASES),
     (POLICY, scale_to_zero.CASES),
 )
 """Each table in ``decisions/``, and the policy that its cases are decided with."""

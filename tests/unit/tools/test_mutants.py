@@ -9,7 +9,7 @@ from lab.paths import ROOT
 from tools.mutants import AREAS, prepare
 
 
-@pytest.mark.parametrize("file", ["planner.py", "rules/membership.py"])
+@pytest.mark.parametrize("file", ["planner.py", "rules/joining.py"])
 def test_the_core_is_mutated_in_its_top_folder_and_below(file, tmp_path):
     prepare(AREAS["core"], tmp_path / "core")
 

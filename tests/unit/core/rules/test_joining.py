@@ -1,8 +1,6 @@
-"""How members join and leave a cluster that has a quorum.
+"""How members join a cluster that has a quorum.
 
-The table of single decisions is tests/unit/core/decisions/membership.py.
-
-Also tests lambda_src/etcd_aws_cluster/core/facts/raft_log.py.
+The table of single decisions is tests/unit/core/decisions/joining.py.
 """
 
 from __future__ import annotations
@@ -13,7 +11,8 @@ from etcd_aws_cluster.core.facts.model import Result, Transition
 from tests.builders import decide
 from tests.fakes.fake_membership import FakeEtcd
 from tests.support.troubles import change_status, endpoint
-from tests.unit.core.decisions.membership import CASES, HTTPS, HTTPS_CASES
+from tests.unit.core.decisions.joining import CASES, HTTPS_CASES
+from tests.unit.core.decisions.views import HTTPS
 from tests.world import World, formed
 
 
@@ -27,20 +26,6 @@ def test_the_planner_makes_the_expected_decision(case):
 def test_the_planner_makes_the_expected_decision_with_https(case):
     _, view, decision = case
     assert decide(view, HTTPS) == decision
-
-
-@pytest.mark.parametrize("count", [1, 2])
-def test_an_unresponsive_voter_is_removed_for_its_waiting_replacement(count: int) -> None:
-    """The group launches first, and etcd accepts no new member beside an unresponsive voter."""
-    world = formed(5)
-    policy = {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 120}
-    world.group.api.update_auto_scaling_group(AutoScalingGroupName=world.group.name, InstanceMaintenancePolicy=policy)
-    dead = world.group.in_service()[:count]
-    for instance_id in dead:
-        world.stop_for_good(instance_id)
-    world.live(minutes=8)
-    assert world.is_as_desired()
-    assert world.in_service().isdisjoint(dead)
 
 
 def test_without_learners_the_quorum_survives_a_failure_during_an_addition() -> None:
@@ -79,24 +64,6 @@ def test_an_instance_that_starts_its_own_cluster_is_replaced() -> None:
     world.live(minutes=4)
     assert (new_instance, Transition.LAUNCHING, Result.ABANDON) in world.group.completed
     assert world.is_as_desired()
-
-
-# Instances that keep their id
-
-
-def test_instances_that_get_a_new_root_volume_leave_and_join_one_by_one() -> None:
-    world = formed()
-    before = world.in_service()
-    world.group.instances.on_new_volume = world.etcd.wipe
-    world.group.api.start_instance_refresh(AutoScalingGroupName=world.group.name, Strategy="ReplaceRootVolume")
-    world.live(minutes=12)
-    assert world.in_service() == before
-    assert world.is_as_desired()
-    assert sorted(c.split()[0] for c in world.etcd.changes if "leadership" not in c) == [
-        *["add_member"] * 3,
-        *["promote_member"] * 3,
-        *["remove_member"] * 3,
-    ]
 
 
 # Members that were added by hand (docs/runbook.md#partial-failures)
