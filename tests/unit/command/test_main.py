@@ -27,6 +27,14 @@ signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job ign
 sys.addaudithook(press_ctrl_c)
 runpy.run_module("etcd_aws", run_name="__main__")
 """
+PRINT_A_CHECK_MARK = """
+from etcd_aws.__main__ import main
+from etcd_aws.commands import completion
+from etcd_aws.console import say_verbatim
+
+completion.say_verbatim = lambda _script: say_verbatim("\\N{WHITE HEAVY CHECK MARK}")
+main(["completion", "bash"])
+"""
 
 
 def test_version_prints_the_number_of_the_release(capsys):
@@ -79,13 +87,13 @@ def test_ctrl_c_during_the_imports_causes_no_traceback():
 
 
 def test_output_that_the_encoding_of_a_pipe_lacks_is_escaped():
-    command = [sys.executable, "-m", "etcd_aws", "explain", "deploy"]
+    command = [sys.executable, "-c", PRINT_A_CHECK_MARK]
     as_on_windows = os.environ | {"PYTHONIOENCODING": "cp1252"}
 
     done = subprocess.run(command, env=as_on_windows, capture_output=True, check=False)
 
     assert (done.returncode, done.stderr) == (0, b"")
-    assert b"\\u" in done.stdout
+    assert done.stdout == b"\\u2705\n"
 
 
 @pytest.mark.usefixtures("aws")
