@@ -1,4 +1,8 @@
-"""At size 0, no healthy voter leaves before the data is saved or discarded, even if another one never leaves."""
+"""At size 0, no healthy voter leaves before the data is saved or discarded, even if another one never leaves.
+
+Also tests lambda_src/etcd_aws_cluster/core/observation/discard.py.
+Also tests lambda_src/etcd_aws_cluster/core/observation/shutdown.py.
+"""
 
 from dataclasses import replace
 
