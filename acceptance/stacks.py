@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import ClientError
 
 from etcd_aws.commands.destroy.command import resource_exists
+
+if TYPE_CHECKING:
+    from mypy_boto3_cloudformation.type_defs import StackResourceSummaryTypeDef
 
 
 class StackReader:
@@ -57,7 +60,7 @@ class StackReader:
         outputs = self._describe(stack).get("Outputs", ())
         return {output["OutputKey"]: output["OutputValue"] for output in outputs}
 
-    def existing_resources(self, stack: str) -> list[Mapping[str, Any]]:
+    def existing_resources(self, stack: str) -> list[StackResourceSummaryTypeDef]:
         """Return the summaries of the resources that were created and not deleted."""
         return list(filter(resource_exists, self._resources(stack)))
 
@@ -88,7 +91,7 @@ class StackReader:
     def _describe(self, stack: str) -> Any:  # noqa: ANN401 - boto3's response
         return self._cloudformation.describe_stacks(StackName=stack)["Stacks"][0]
 
-    def _resources(self, stack: str) -> list[Mapping[str, Any]]:
+    def _resources(self, stack: str) -> list[StackResourceSummaryTypeDef]:
         pages = self._cloudformation.get_paginator("list_stack_resources").paginate(StackName=stack)
         return list(pages.search("StackResourceSummaries"))
 

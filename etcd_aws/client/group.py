@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from boto3.session import Session
 from botocore.exceptions import ClientError
@@ -20,6 +20,10 @@ from ..console import say
 from ..errors import CommandError, NotFoundError
 from .retries import MAX_READ_LAG_S, USUAL_READ_LAG_S, reread, retry, retry_until_confirmed
 from .status import Status
+
+if TYPE_CHECKING:
+    from mypy_boto3_autoscaling import AutoScalingClient
+    from mypy_boto3_autoscaling.type_defs import AutoScalingGroupTypeDef, InstanceTypeDef
 
 _DEPLOYED_MAXIMUM = MAX_MEMBERS + 1
 """The maximum size that the stack gives its own group."""
@@ -47,7 +51,7 @@ class Group:
         self._desired_before_resize: int | None = None
         self._resized_at = -math.inf
 
-    def read(self) -> Mapping[str, Any]:
+    def read(self) -> AutoScalingGroupTypeDef:
         """Return the group as AWS describes it.
 
         Raises:
@@ -109,7 +113,7 @@ class Group:
         return desired + 1 if may_be_attached(group) else _DEPLOYED_MAXIMUM
 
 
-def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa: ANN401 - boto3's client
+def describe_group(autoscaling: AutoScalingClient, cluster: str) -> AutoScalingGroupTypeDef:
     """Return the group as AWS describes it.
 
     Raises:
@@ -118,11 +122,10 @@ def describe_group(autoscaling: Any, cluster: str) -> Mapping[str, Any]:  # noqa
     groups = autoscaling.describe_auto_scaling_groups(AutoScalingGroupNames=[cluster])["AutoScalingGroups"]
     if not groups:
         raise NotFoundError(f"there is no Auto Scaling group {cluster} in {autoscaling.meta.region_name}")
-    group: Mapping[str, Any] = groups[0]
-    return group
+    return groups[0]
 
 
-def may_be_attached(group: Mapping[str, Any]) -> bool:
+def may_be_attached(group: AutoScalingGroupTypeDef) -> bool:
     """Whether a group may be one that the user has made, and not the cluster's stack.
 
     CloudFormation tags each group that it creates with its logical id:
@@ -132,16 +135,16 @@ def may_be_attached(group: Mapping[str, Any]) -> bool:
     return GROUP_LOGICAL_ID not in tags.get("aws:cloudformation:logical-id", "")
 
 
-def in_service(group: Mapping[str, Any]) -> int:
+def in_service(group: AutoScalingGroupTypeDef) -> int:
     """Return how many instances are in service."""
     return sum(instance["LifecycleState"] == "InService" for instance in group["Instances"])
 
 
-def is_launched_and_staying(instance: Mapping[str, Any]) -> bool:
+def is_launched_and_staying(instance: InstanceTypeDef) -> bool:
     """Whether an instance has finished launching, and is not about to terminate."""
     state = instance["LifecycleState"]
     # Despite its state's name, a retained instance keeps running until somebody terminates it.
-    return bool(state == "Terminating:Retained" or not state.startswith(("Pending", "Terminating")))
+    return state == "Terminating:Retained" or not state.startswith(("Pending", "Terminating"))
 
 
 def require_hooks(status: Status, operation: Operation) -> None:
@@ -161,7 +164,7 @@ def start_instances_command(instance_ids: Iterable[str]) -> str:
 
 
 def termination_blockers(
-    group: Mapping[str, Any],
+    group: AutoScalingGroupTypeDef,
     processes: Collection[str] = LAUNCH_AND_TERMINATE,
     *,
     empty_instances: Collection[str] = (),
@@ -209,7 +212,7 @@ def termination_blockers(
         yield suspension
 
 
-def suspension_blocker(group: Mapping[str, Any], processes: Collection[str] = LAUNCH_AND_TERMINATE) -> str | None:
+def suspension_blocker(group: AutoScalingGroupTypeDef, processes: Collection[str] = LAUNCH_AND_TERMINATE) -> str | None:
     """Return which of these scaling processes are suspended, with the command that resumes them; None if none is."""
     suspended = {process["ProcessName"] for process in group.get("SuspendedProcesses", ())}
     blocking = suspended.intersection(processes)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
-from typing import Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError
@@ -19,6 +19,9 @@ from .backups import BackupClient, ReplacedData
 from .group import is_launched_and_staying, start_instances_command
 from .health import SAVE_BY_HAND
 from .status import Status, status_reader
+
+if TYPE_CHECKING:
+    from mypy_boto3_autoscaling.type_defs import AutoScalingGroupTypeDef
 
 _MAX_ERROR_CHARS = 300
 _SINCE_LAST_BACKUP = "what was written since the last backup"
@@ -53,7 +56,7 @@ class UnfencedSnapshot:
         # Every restore loses the writes after its restore point. A larger loss needs the operator's separate consent.
         self.accepted_loss = AcceptedLoss.LATER_WRITES
 
-    def has_no_data_left(self, group: Mapping[str, Any], earlier_status: Status | None) -> bool:
+    def has_no_data_left(self, group: AutoScalingGroupTypeDef, earlier_status: Status | None) -> bool:
         """Whether every instance that could hold the cluster's data is terminated.
 
         A termination is final, so the status is read again only if ``earlier_status`` does not show that.
@@ -62,7 +65,9 @@ class UnfencedSnapshot:
             return True
         return _are_all_terminated(group, self._members())
 
-    def take(self, group: Mapping[str, Any], kind: Literal["manual", "replaced"] = "replaced") -> ReplacedData | None:
+    def take(
+        self, group: AutoScalingGroupTypeDef, kind: Literal["manual", "replaced"] = "replaced"
+    ) -> ReplacedData | None:
         """Take a final snapshot. If that fails and the operator agrees to continue without it, return None.
 
         The operator's agreement is recorded in ``accepted_loss``.
@@ -93,7 +98,7 @@ class UnfencedSnapshot:
             self._say("The members have different data. This snapshot is from only one member, and may be corrupt.")
         return final
 
-    def accept_unread_members(self, group: Mapping[str, Any], final: ReplacedData) -> None:
+    def accept_unread_members(self, group: AutoScalingGroupTypeDef, final: ReplacedData) -> None:
         """Have the operator agree to lose the data of the voters that did not respond during the final snapshot.
 
         Those voters may have newer data than the snapshot. The operator's agreement is recorded in ``accepted_loss``.
@@ -106,7 +111,7 @@ class UnfencedSnapshot:
             self._consent.accept("lose the data of these instances", _remedy(unsaved))
             self.accepted_loss = AcceptedLoss.UNREAD_MEMBERS
 
-    def report_unsaved(self, group: Mapping[str, Any], unresponsive: Collection[str]) -> Unsaved:
+    def report_unsaved(self, group: AutoScalingGroupTypeDef, unresponsive: Collection[str]) -> Unsaved:
         """Warn that the ``unresponsive`` instances may hold writes that no backup has, and return these instances.
 
         Instances that are terminated or have left the group are omitted.
@@ -143,7 +148,7 @@ def _members_in(status: Status) -> dict[str, MemberRow]:
     return {member["instance"]: member for member in status.members or () if member["instance"]}
 
 
-def _are_all_terminated(group: Mapping[str, Any], members: Mapping[str, MemberRow]) -> bool:
+def _are_all_terminated(group: AutoScalingGroupTypeDef, members: Mapping[str, MemberRow]) -> bool:
     if not members or any(member["running"] for member in members.values()):
         return False
 
@@ -182,11 +187,11 @@ def _states(instances: Collection[str], members: Mapping[str, MemberRow]) -> dic
     return {instance: known_states.get(instance) for instance in instances}
 
 
-def _in_group(group: Mapping[str, Any], instances: Collection[str]) -> list[str]:
+def _in_group(group: AutoScalingGroupTypeDef, instances: Collection[str]) -> list[str]:
     return sorted(set(instances) & {instance["InstanceId"] for instance in group["Instances"]})
 
 
-def _instances_that_served(group: Mapping[str, Any]) -> list[str]:
+def _instances_that_served(group: AutoScalingGroupTypeDef) -> list[str]:
     """Return the instances that are past their launch, including those that are terminating."""
     instances = group["Instances"]
     return [instance["InstanceId"] for instance in instances if not instance["LifecycleState"].startswith("Pending")]

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import GROUP_LOGICAL_ID, status_name
+
+if TYPE_CHECKING:
+    from mypy_boto3_cloudformation.type_defs import StackResourceSummaryTypeDef
 
 _FUNCTION = "AWS::Lambda::Function"
 _STATUS_LOGICAL_ID = "StatusFunction"
@@ -28,7 +31,7 @@ class StackContents(NamedTuple):
     """
 
     template: Mapping[str, Any] | str
-    resources: Sequence[Mapping[str, Any]]
+    resources: Sequence[StackResourceSummaryTypeDef]
 
     def has_cluster(self, cluster: str) -> bool:
         """Whether the stack creates the cluster's status function. Other stacks may name it, as in a policy."""
