@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -174,24 +174,45 @@ def termination_blockers(
 
     Args:
         processes: The scaling processes that must not be suspended.
+        empty_instances, is_stopping: As for ``instance_blockers``.
+    """
+    instances = group["Instances"]
+    yield from instance_blockers(
+        group["AutoScalingGroupName"],
+        {instance["InstanceId"]: instance["LifecycleState"] for instance in instances},
+        protected={instance["InstanceId"] for instance in instances if instance.get("ProtectedFromScaleIn")},
+        empty_instances=empty_instances,
+        is_stopping=is_stopping,
+    )
+    if suspension := suspension_blocker(group, processes):
+        yield suspension
+
+
+def instance_blockers(
+    cluster: str,
+    lifecycle_states: Mapping[str, str],
+    *,
+    protected: Collection[str],
+    empty_instances: Collection[str],
+    is_stopping: bool,
+) -> Iterator[str]:
+    """Yield why Auto Scaling would not terminate some instances, each with the command that fixes it.
+
+    Args:
+        lifecycle_states: The state of each of the group's instances, by instance ID.
+        protected: The instances that are protected from scale-in.
         empty_instances: The retained instances that are known to hold no needed data. They share one command.
         is_stopping: Whether a stop waits for these instances. Leaving standby would then raise the size from 0 to 1,
             and so shrink the cluster to one voter.
     """
-    retained = [
-        instance["InstanceId"]
-        for instance in group["Instances"]
-        if instance["LifecycleState"] == "Terminating:Retained"
-    ]
-    if empty := sorted(set(retained).intersection(empty_instances)):
+    retained = {instance_id for instance_id, state in lifecycle_states.items() if state == "Terminating:Retained"}
+    if empty := sorted(retained.intersection(empty_instances)):
         yield f"these retained instances hold no data that is needed. To terminate them:\n  {terminate_loop(empty)}"
 
-    group_option = f"--auto-scaling-group-name {group['AutoScalingGroupName']}"
-    for instance in group["Instances"]:
-        instance_id = instance["InstanceId"]
+    group_option = f"--auto-scaling-group-name {cluster}"
+    for instance_id, state in lifecycle_states.items():
         if instance_id in empty:
             continue
-        state = instance["LifecycleState"]
         is_on_standby = state in {"EnteringStandby", "Standby"}
         if is_on_standby and is_stopping:
             yield f"{instance_id} is on standby. To complete the stop: {terminate_command(instance_id)}"
@@ -202,14 +223,11 @@ def termination_blockers(
         if state == "Terminating:Retained":
             yield f"{instance_id} is retained after an abandoned termination: {terminate_command(instance_id)}"
         # Protection does not delay a termination that has begun, and AWS no longer lets anyone remove it.
-        if instance.get("ProtectedFromScaleIn") and not state.startswith(("Terminating", "Terminated")):
+        if instance_id in protected and not state.startswith(("Terminating", "Terminated")):
             yield (
                 f"{instance_id} is protected from scale-in: aws autoscaling set-instance-protection {group_option} "
                 f"--instance-ids {instance_id} --no-protected-from-scale-in"
             )
-
-    if suspension := suspension_blocker(group, processes):
-        yield suspension
 
 
 def suspension_blocker(group: AutoScalingGroupTypeDef, processes: Collection[str] = LAUNCH_AND_TERMINATE) -> str | None:
