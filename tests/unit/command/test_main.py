@@ -6,6 +6,7 @@ Also tests etcd_aws/cli.py.
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 import sys
 from contextlib import redirect_stderr, redirect_stdout
@@ -14,6 +15,7 @@ import pytest
 
 from etcd_aws.__main__ import main
 from etcd_aws_cluster.api.version import VERSION
+from lab.paths import ROOT
 from tests.fakes.fake_functions import STATUS
 
 INTERRUPTED_START = """
@@ -120,3 +122,12 @@ def test_the_command_starts_without_modules_that_few_subcommands_need():
     code = "import sys, etcd_aws.cli; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
     assert not {"aws_cdk", "pydantic", "rich.progress", "etcd_aws_cluster.core.facts.model"} & set(modules)
+
+
+def test_the_command_imports_boto3s_stubs_only_for_type_checking():
+    """Only developers install the stubs, so no other test would notice."""
+    unconditional_import = re.compile(r"^(from|import) mypy_boto3", re.MULTILINE)
+    paths = list((ROOT / "etcd_aws").rglob("*.py"))
+
+    assert paths
+    assert not [path for path in paths if unconditional_import.search(path.read_text())]
