@@ -54,13 +54,13 @@ JOINING_BUGS = (
         core(
             "rules/joining.py",
             "    return Act(\n        action=actions.AddMember(",
-            "    if all(m.instance != instance.instance_id for m in cluster.record.members):\n"
+            "    if all(m.instance != instance.instance_id for m in cluster.stored_record.members):\n"
             "        from dataclasses import replace\n"
             "        from .model import MemberId\n"
-            "        first = cluster.record.members[0]\n"
+            "        first = cluster.stored_record.members[0]\n"
             "        mine = replace(first, instance=instance.instance_id, name='', peer_urls=(url,), client_urls=(),\n"
             "                       member_id=MemberId(9), is_started=False)\n"
-            "        record = replace(cluster.record, members=(*cluster.record.members, mine))\n"
+            "        record = replace(cluster.stored_record, members=(*cluster.stored_record.members, mine))\n"
             "        return Act(action=actions.PublishRecord(record), reason=Reason.MEMBERS_CHANGED)\n"
             "    return Act(\n        action=actions.AddMember(",
         ),

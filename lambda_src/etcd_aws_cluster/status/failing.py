@@ -8,7 +8,7 @@ from ..core.facts.policy import Policy
 from ..core.observation.diagnosis import Diagnosis
 from ..core.observation.view import FormedCluster, View
 from ..core.rules.failing_members import obstacle_to_replacing
-from ..core.rules.publish import current_record
+from ..core.rules.publish import desired_record
 
 
 def report_failing(view: View, policy: Policy, diagnosis: Diagnosis) -> Sequence[FailingRow]:
@@ -19,8 +19,10 @@ def report_failing(view: View, policy: Policy, diagnosis: Diagnosis) -> Sequence
         membership = diagnosis.membership
         if record is None or membership is None:
             return "no quorum is confirmed"
-        current = current_record(view, record, membership)
-        cluster = FormedCluster(view=view, policy=policy, record=record, current=current, membership=membership)
+        desired = desired_record(view, record, membership)
+        cluster = FormedCluster(
+            view=view, policy=policy, stored_record=record, desired_record=desired, membership=membership
+        )
         return obstacle_to_replacing(cluster, instance_id)
 
     return [

@@ -8,7 +8,7 @@ from ..core.facts.limits import REPLACEMENT_INTERVAL_S
 from ..core.facts.policy import Policy
 from ..core.observation.restarts import restarting_instances
 from ..core.observation.view import FormedCluster, View, recorded_membership
-from ..core.rules.publish import current_record
+from ..core.rules.publish import desired_record
 from ..core.rules.restarting_members import obstacle_to_replacing
 from ..core.stored.record import Replacement
 
@@ -26,11 +26,13 @@ def report_restarting(view: View, policy: Policy) -> Sequence[RestartingRow]:
             for instance_id in restarting_instances(view, record)
         ]
 
-    current = current_record(view, record, membership)
-    cluster = FormedCluster(view=view, policy=policy, record=record, current=current, membership=membership)
+    desired = desired_record(view, record, membership)
+    cluster = FormedCluster(
+        view=view, policy=policy, stored_record=record, desired_record=desired, membership=membership
+    )
     return [
         RestartingRow(instance=instance_id, obstacle=obstacle_to_replacing(cluster, instance_id))
-        for instance_id in restarting_instances(view, current)
+        for instance_id in restarting_instances(view, desired)
     ]
 
 

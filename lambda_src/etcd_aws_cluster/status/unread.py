@@ -8,7 +8,7 @@ from ..core.facts.policy import Policy
 from ..core.observation.diagnosis import Diagnosis
 from ..core.observation.grace import kept_unread_instances
 from ..core.observation.view import View
-from ..core.rules.publish import current_record
+from ..core.rules.publish import desired_record
 
 
 def report_unread(view: View, policy: Policy, diagnosis: Diagnosis) -> Sequence[UnreadRow]:
@@ -17,8 +17,8 @@ def report_unread(view: View, policy: Policy, diagnosis: Diagnosis) -> Sequence[
     if record is None or diagnosis.membership is None:
         return []  # without a quorum, no member is replaced, and none may be terminated
 
-    current = current_record(view, record, diagnosis.membership)
+    desired = desired_record(view, record, diagnosis.membership)
     return [
         UnreadRow(instance=instance_id, kept_until=as_time(kept_until))
-        for instance_id, kept_until in kept_unread_instances(view, policy, current).items()
+        for instance_id, kept_until in kept_unread_instances(view, policy, desired).items()
     ]

@@ -22,7 +22,7 @@ def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
     The replacement is recorded first, so that the limit holds even if the run ends right after the call.
     The rule never waits, because a wait of hours would also hold up the recovery of a full database.
     """
-    if not cluster.current.faults:
+    if not cluster.desired_record.faults:
         return None
 
     for voter in diagnose(cluster.view).voters:
@@ -33,7 +33,7 @@ def replace_failing_instance(cluster: FormedCluster) -> Decision | None:
             continue
 
         detail = f"{instance_id} {FAULT_DESCRIPTIONS[voter.fault]}"
-        recorded = cluster.record.fault_replacement
+        recorded = cluster.stored_record.fault_replacement
         if (
             recorded
             and recorded.instance == instance_id
@@ -65,14 +65,18 @@ def _obstacle_in_other_voters(cluster: FormedCluster, instance_id: InstanceId) -
 
 
 def _can_take_more_clients(cluster: FormedCluster, voter: MemberHealth) -> bool:
-    has_signs_of_fault = voter.keeps_restarting or voter.instance in cluster.current.faults
+    has_signs_of_fault = voter.keeps_restarting or voter.instance in cluster.desired_record.faults
     return voter.state is MemberState.HEALTHY and not has_signs_of_fault
 
 
 def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
-    own_entry = cluster.record.fault_replacement
+    own_entry = cluster.stored_record.fault_replacement
     is_retry = own_entry is not None and own_entry.instance == instance_id
-    entries = [cluster.record.restart_replacement] if is_retry else [cluster.record.restart_replacement, own_entry]
+    entries = (
+        [cluster.stored_record.restart_replacement]
+        if is_retry
+        else [cluster.stored_record.restart_replacement, own_entry]
+    )
     latest = max(filter(None, entries), key=lambda entry: entry.at, default=None)
     if latest:
         allowed_at = latest.at + REPLACEMENT_VALIDITY_S + REPLACEMENT_INTERVAL_S
@@ -80,7 +84,7 @@ def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str 
             until = datetime.fromtimestamp(allowed_at, UTC)
             return f"{latest.instance} was replaced recently. The next one must wait until {until:%H:%M} UTC"
 
-    has_dropped_timer = instance_id not in cluster.current.faults
+    has_dropped_timer = instance_id not in cluster.desired_record.faults
     if has_dropped_timer or not _with_replacement(cluster, instance_id).has_room():
         return Reason.RECORD_FULL.value
     return None
@@ -88,7 +92,7 @@ def _obstacle_in_record(cluster: FormedCluster, instance_id: InstanceId) -> str 
 
 def _obstacle_in_duration(cluster: FormedCluster, instance_id: InstanceId) -> str | None:
     required_s = max(MIN_FAULT_S, cluster.policy.unresponsive_grace.total_seconds())
-    timer = cluster.current.faults[instance_id]
+    timer = cluster.desired_record.faults[instance_id]
     if cluster.view.seconds_since(timer.since) < required_s:
         return f"the fault has not lasted {required_s / 60:.0f} minutes yet"
     return None
@@ -96,11 +100,11 @@ def _obstacle_in_duration(cluster: FormedCluster, instance_id: InstanceId) -> st
 
 def _is_confirmed_now(cluster: FormedCluster, instance_id: InstanceId) -> bool:
     """Whether this observation shows the fault. A disk's timer also runs while there is no reading of it."""
-    if cluster.current.faults[instance_id].fault is not Fault.SLOW_DISK:
+    if cluster.desired_record.faults[instance_id].fault is not Fault.SLOW_DISK:
         return True  # the diagnosis reports exhausted connections only while no connection opens
     voter = cluster.membership.of(instance_id)
     return voter is not None and bool(has_failing_disk(cluster.view, cluster.membership, voter))
 
 
 def _with_replacement(cluster: FormedCluster, instance_id: InstanceId) -> ClusterRecord:
-    return replace(cluster.current, fault_replacement=Replacement(instance_id, int(cluster.view.observed_at)))
+    return replace(cluster.desired_record, fault_replacement=Replacement(instance_id, int(cluster.view.observed_at)))

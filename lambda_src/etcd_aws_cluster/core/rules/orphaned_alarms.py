@@ -18,7 +18,7 @@ def disarm_alarm_of_snapshot(cluster: FormedCluster) -> Decision | None:
     are_all_launching = all(
         instance and cluster.view.is_waiting(instance, Transition.LAUNCHING) for instance in instances
     )
-    is_just_restored = cluster.record.restored_at and are_all_launching
+    is_just_restored = cluster.stored_record.restored_at and are_all_launching
     if not is_just_restored:
         return None
     return _disarm_orphaned_alarm(cluster, {"CORRUPT", "NOSPACE"})

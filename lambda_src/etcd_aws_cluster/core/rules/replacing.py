@@ -83,7 +83,7 @@ def remove_voter_to_replace(cluster: FormedCluster) -> Decision | None:
 
         # A voter that keeps restarting never exceeds its grace period.
         is_down = voter.member_id not in cluster.membership.healthy
-        if is_down and has_restarted_often(cluster.view, cluster.current, instance.instance_id):
+        if is_down and has_restarted_often(cluster.view, cluster.desired_record, instance.instance_id):
             return remove_if_safe(cluster, voter, Reason.KEEPS_RESTARTING)
     return None
 
@@ -96,7 +96,7 @@ def is_being_replaced(cluster: FormedCluster, instance: Instance) -> bool:
 
 def _replace_after_grace_period(cluster: FormedCluster) -> Decision | None:
     """Make the group replace an instance that has had no healthy voter for the whole grace period."""
-    for instance_id, since in cluster.current.unresponsive_since.items():
+    for instance_id, since in cluster.desired_record.unresponsive_since.items():
         instance = cluster.view.group.find(instance_id)
         if instance is None or not _has_exceeded_grace(cluster, instance):
             continue
@@ -116,7 +116,7 @@ def _replace_after_grace_period(cluster: FormedCluster) -> Decision | None:
 
 
 def _has_exceeded_grace(cluster: FormedCluster, instance: Instance) -> bool:
-    return is_grace_over(cluster.view, cluster.policy, cluster.current, instance)
+    return is_grace_over(cluster.view, cluster.policy, cluster.desired_record, instance)
 
 
 def _waits_for_its_turn(cluster: FormedCluster, instance: Instance) -> bool:

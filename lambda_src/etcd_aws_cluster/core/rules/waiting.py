@@ -9,7 +9,7 @@ from .actions import Decision, Reason, Refuse, Wait
 
 def wait_for_missing_voters(cluster: FormedCluster) -> Decision | None:
     """Wait while a voter is leaving, unresponsive or missing, or while an instance waits at a lifecycle hook."""
-    if cluster.view.out_of_reach and not cluster.record.unresponsive_since:
+    if cluster.view.out_of_reach and not cluster.stored_record.unresponsive_since:
         return Wait(reason=Reason.CONTROLLER_CUT_OFF, detail=", ".join(sorted(cluster.view.out_of_reach)))
 
     voters = cluster.membership.voters
@@ -34,9 +34,9 @@ def wait_for_missing_voters(cluster: FormedCluster) -> Decision | None:
 
 def _describe_unhealthy_instances(cluster: FormedCluster) -> list[str]:
     """Name each instance without a healthy voter, and why it is kept if that is for longer than the grace period."""
-    unread = kept_unread_instances(cluster.view, cluster.policy, cluster.record)
+    unread = kept_unread_instances(cluster.view, cluster.policy, cluster.stored_record)
     return [
-        *(instance_id for instance_id in cluster.record.unresponsive_since if instance_id not in unread),
+        *(instance_id for instance_id in cluster.stored_record.unresponsive_since if instance_id not in unread),
         *(f"{instance_id} (never read, so it gets two hours)" for instance_id in unread),
         *(f"{instance_id} (overloaded, so it is kept)" for instance_id in sorted(cluster.view.overloaded)),
     ]

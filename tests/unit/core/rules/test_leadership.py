@@ -15,7 +15,7 @@ from etcd_aws_cluster.core.observation.view import FormedCluster, recorded_membe
 from etcd_aws_cluster.core.planner import plan
 from etcd_aws_cluster.core.rules import leadership
 from etcd_aws_cluster.core.rules.actions import Reason
-from etcd_aws_cluster.core.rules.publish import current_record
+from etcd_aws_cluster.core.rules.publish import desired_record
 from etcd_aws_cluster.core.stored.record import MAX_BYTES, ClusterRecord, LeaderMove, Pause
 from tests.builders import NOW, POLICY, SAVING, a_member, a_record, a_view, an_instance, decide, iid, ip, mid
 
@@ -182,8 +182,10 @@ PROCEDURES = [
 def test_the_rule_yields_to_other_procedures_wherever_the_planner_lists_it(view, _violation):
     record = view.stored.record
     membership = recorded_membership(view)
-    current = current_record(view, record, membership)
-    cluster = FormedCluster(view=view, policy=POLICY, record=record, current=current, membership=membership)
+    desired = desired_record(view, record, membership)
+    cluster = FormedCluster(
+        view=view, policy=POLICY, stored_record=record, desired_record=desired, membership=membership
+    )
 
     assert leadership.transfer_from_slow_leader(cluster) is None
 

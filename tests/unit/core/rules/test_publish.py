@@ -10,7 +10,7 @@ import pytest
 from etcd_aws_cluster.core.observation.view import View, read_membership
 from etcd_aws_cluster.core.planner import plan
 from etcd_aws_cluster.core.rules.actions import Act, AdoptCluster, ConcludeFormation, FormCluster, PublishRecord
-from etcd_aws_cluster.core.rules.publish import current_record
+from etcd_aws_cluster.core.rules.publish import desired_record
 from etcd_aws_cluster.core.stored.record import ClusterRecord, RecordState
 from tests.builders import CLUSTER, NOW, POLICY, a_cohort_record, a_member, a_record, a_view, an_instance
 
@@ -104,7 +104,7 @@ def test_a_name_or_client_url_that_is_too_long_or_invalid_is_left_out(
     record, membership = view.stored.record, read_membership(view, CLUSTER)
     assert record is not None
     assert membership is not None
-    entry = current_record(view, record, membership).members[-1]
+    entry = desired_record(view, record, membership).members[-1]
     assert {"name": entry.name, "client_urls": entry.client_urls} == {
         "name": member.name,
         "client_urls": member.client_urls,
