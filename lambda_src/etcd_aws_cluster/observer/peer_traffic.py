@@ -17,8 +17,8 @@ _MAX_AGE_S = 10
 class PeerTraffic:
     """Asks the leader whether it still receives raft messages from the members that the controller cannot reach."""
 
-    def __init__(self, members: EtcdApi, clock: Clock) -> None:
-        self._members = members
+    def __init__(self, etcd: EtcdApi, clock: Clock) -> None:
+        self._etcd = etcd
         self._clock = clock
         self._senders: frozenset[MemberId] = frozenset()
         self._sampled_at: float | None = None
@@ -51,9 +51,9 @@ class PeerTraffic:
         etcd's own list of active peers does not show that: it keeps a dead host until TCP gives up the connection.
         """
         try:
-            before = self._members.read_metrics(leader_endpoint).received_bytes
+            before = self._etcd.read_metrics(leader_endpoint).received_bytes
             self._clock.sleep(_SAMPLE_S)
-            after = self._members.read_metrics(leader_endpoint).received_bytes
+            after = self._etcd.read_metrics(leader_endpoint).received_bytes
         except EtcdError:
             return frozenset()
         return frozenset(member_id for member_id, total in after.items() if total > before.get(member_id, 0))

@@ -78,7 +78,7 @@ def function(monkeypatch: pytest.MonkeyPatch) -> Iterator[Function]:
     group = FakeGroup(clock, desired=0)
     store, etcd, policy = FakeStore(), FakeEtcd(), Policy()
     reconciler = Reconciler(
-        members=etcd,
+        etcd=etcd,
         group=group,
         store=store,
         reports=store.reports,
