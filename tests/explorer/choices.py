@@ -126,7 +126,7 @@ def _decide_both_ways(observation: Observation) -> Iterator[Choice]:
 
 def _to_choice(observation: Observation, view: View, decision: Decision, names: Names) -> Choice:
     if not isinstance(decision, Act):
-        ends_run = PollIntervals().after(view, POLICY, decision) is None
+        ends_run = PollIntervals().delay_after(view, POLICY, decision) is None
         watches = not ends_run and any(f.entry.silent for f in observation.facts)
         return Choice(NO_CALL, (), (), ends_run, f"{type(decision).__name__}: {decision.reason.value}", watches)
     invariants.check(view, decision.action)

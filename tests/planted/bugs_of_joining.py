@@ -117,7 +117,13 @@ JOINING_BUGS = (
     Bug(
         "all changes go to the same voter",
         "etcd checks only the connections of the member that is asked",
-        (Edit(TOP + "controller/execute.py", "key=lambda endpoint: refusals[endpoint])", "key=lambda endpoint: 0)"),),
+        (
+            Edit(
+                TOP + "controller/execute.py",
+                "key=lambda endpoint: failed_changes[endpoint])",
+                "key=lambda endpoint: 0)",
+            ),
+        ),
         "apart-3",
         (EXECUTE,),
     ),

@@ -61,9 +61,9 @@ class RunTimer:
         """Whether more than the shutdown margin is left."""
         return self._usable_s() > 0
 
-    def has_time_for_step(self, pause: timedelta) -> bool:
-        """Whether a pause and another step would end before the shutdown margin."""
-        return self._usable_s() > pause.total_seconds() + self._last_step_s
+    def has_time_for_step(self, delay: timedelta) -> bool:
+        """Whether a delay and another step would end before the shutdown margin."""
+        return self._usable_s() > delay.total_seconds() + self._last_step_s
 
     def has_time_to_retry(self, *, is_aws_unreadable: bool) -> bool:
         """Whether a retry of the failed step would end before the shutdown margin."""
@@ -80,12 +80,12 @@ class RunTimer:
         next_poll_at = self._clock.monotonic() + interval.total_seconds()
         return next_poll_at < self._heartbeats_due_at and self.has_time_for_step(interval)
 
-    def wait(self, pause: timedelta) -> None:
+    def wait(self, delay: timedelta) -> None:
         """Send heartbeats if they are due, and sleep until the next step."""
         if self._clock.monotonic() >= self._heartbeats_due_at:
             self._heartbeats_due_at = self._clock.monotonic() + _HEARTBEAT_INTERVAL_S
             self._send_heartbeats()
-        self._clock.sleep(pause.total_seconds())
+        self._clock.sleep(delay.total_seconds())
 
     def _usable_s(self) -> float:
         return self._time_left() - self._intervals.shutdown_margin.total_seconds()

@@ -16,7 +16,7 @@ class RunMemory:
         given_up: Lifecycle actions whose completion failed too often. They are left to the next run.
         failures: How often the completion of each lifecycle action failed.
         unhealthy: Instances that the group was told to replace.
-        refusals: How many changes have failed at each endpoint.
+        failed_changes: How many changes have failed at each endpoint.
         longest_wait_s: The longest wait of a launching instance or a learner in this run.
         requested_attempt: The attempt for which this run has requested a final snapshot.
     """
@@ -27,7 +27,7 @@ class RunMemory:
     failures: Counter[LifecycleAction] = field(default_factory=Counter)
     abandoned: set[InstanceId] = field(default_factory=set)
     unhealthy: set[InstanceId] = field(default_factory=set)
-    refusals: Counter[str] = field(default_factory=Counter)
+    failed_changes: Counter[str] = field(default_factory=Counter)
     transfer_failed: bool = False
     longest_wait_s: float = 0.0
     requested_attempt: int = 0

@@ -17,15 +17,15 @@ EXPECTED = Wait(reason=Reason.MEMBER_STARTING)
 
 @pytest.mark.parametrize(("waited_s", "pause_ms"), [(0.0, 20), (0.32, 20), (0.8, 50), (1.6, 100), (600.0, 100)])
 def test_a_pause_grows_with_the_wait_up_to_its_limit(waited_s: float, pause_ms: int) -> None:
-    assert PollIntervals().after(a_view(), POLICY, EXPECTED, waited_s) == timedelta(milliseconds=pause_ms)
+    assert PollIntervals().delay_after(a_view(), POLICY, EXPECTED, waited_s) == timedelta(milliseconds=pause_ms)
 
 
 def test_pauses_after_refusals_have_no_limit() -> None:
-    assert PollIntervals().after(a_view(), POLICY, Refuse(reason=Reason.QUORUM_LOST), 8) == timedelta(seconds=0.5)
+    assert PollIntervals().delay_after(a_view(), POLICY, Refuse(reason=Reason.QUORUM_LOST), 8) == timedelta(seconds=0.5)
 
 
 def test_an_interval_can_be_shorter_than_the_shortest_pause() -> None:
-    assert PollIntervals(max_delay=timedelta(milliseconds=10)).after(a_view(), POLICY, EXPECTED, 0) == timedelta(
+    assert PollIntervals(max_delay=timedelta(milliseconds=10)).delay_after(a_view(), POLICY, EXPECTED, 0) == timedelta(
         milliseconds=10
     )
 
@@ -43,9 +43,9 @@ def test_an_interval_can_be_shorter_than_the_shortest_pause() -> None:
     ],
 )
 def test_a_run_ends_when_nothing_is_left_to_wait_for(decision: Decision, lasted_s: float, *, goes_on: bool) -> None:
-    assert (PollIntervals().after(a_view(), POLICY, decision, lasted_s) is not None) is goes_on
+    assert (PollIntervals().delay_after(a_view(), POLICY, decision, lasted_s) is not None) is goes_on
 
 
 def test_a_run_continues_to_retry_a_hook_after_a_failed_call() -> None:
     view = replace(a_view(), has_hooks_to_retry=True)
-    assert PollIntervals().after(view, POLICY, Settled()) == PollIntervals().aws_cache_time
+    assert PollIntervals().delay_after(view, POLICY, Settled()) == PollIntervals().aws_cache_time

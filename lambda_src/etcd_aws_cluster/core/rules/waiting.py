@@ -7,7 +7,7 @@ from ..observation.view import FormedCluster
 from .actions import Decision, Reason, Refuse, Wait
 
 
-def wait_for_missing_voters(cluster: FormedCluster) -> Decision | None:
+def wait_until_settled(cluster: FormedCluster) -> Decision | None:
     """Wait while a voter is leaving, unresponsive or missing, or while an instance waits at a lifecycle hook."""
     if cluster.view.out_of_reach and not cluster.stored_record.unresponsive_since:
         return Wait(reason=Reason.CONTROLLER_CUT_OFF, detail=", ".join(sorted(cluster.view.out_of_reach)))

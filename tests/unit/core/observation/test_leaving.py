@@ -157,7 +157,7 @@ def test_a_run_keeps_observing_a_held_voter_that_stalls_whenever_a_run_begins():
     view = leaving(voters=4, desired=5)
     statuses = tuple(status for status in view.statuses if status.member_id != mid(2))
     view = replace(view, statuses=statuses, leaving_in_grace=frozenset({mid(2)}))
-    assert PollIntervals().after(view, POLICY, plan(view, POLICY)) is not None
+    assert PollIntervals().delay_after(view, POLICY, plan(view, POLICY)) is not None
 
 
 def test_a_held_voter_that_has_failed_is_removed_after_its_grace_period():
