@@ -12,7 +12,7 @@ from ..observation.leaving import has_wait_expired, is_about_to_be_terminated, m
 from ..observation.shutdown import shutdown_blockers
 from ..observation.view import FormedCluster
 from .actions import Decision, Reason
-from .formation import complete
+from .hooks import complete_hook
 from .leadership import move_leadership, next_leader
 from .removal import remove_first_safe
 
@@ -60,7 +60,7 @@ def complete_terminate_hook(cluster: FormedCluster) -> Decision | None:
     """Let an instance terminate once it has no member (INV-5)."""
     for instance in cluster.view.waiting(Transition.TERMINATING):
         if cluster.membership.of(instance.instance_id) is None:
-            return complete(instance, Transition.TERMINATING, Result.CONTINUE, Reason.NOT_A_MEMBER)
+            return complete_hook(instance, Transition.TERMINATING, Result.CONTINUE, Reason.NOT_A_MEMBER)
     return None
 
 

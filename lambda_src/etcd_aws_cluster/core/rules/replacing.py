@@ -20,7 +20,7 @@ from ..observation.restarts import has_restarted_often
 from ..observation.view import FormedCluster
 from . import actions, leadership
 from .actions import Act, Decision, Reason, Wait
-from .formation import complete
+from .hooks import complete_hook
 from .removal import remove_first_safe, remove_if_safe
 
 
@@ -108,7 +108,7 @@ def _replace_after_grace_period(cluster: FormedCluster) -> Decision | None:
         reason = _reason_to_replace(cluster, instance)
         # The group ignores an instance's health until it is in service, so a launch has to be abandoned instead.
         if cluster.view.is_waiting(instance, Transition.LAUNCHING):
-            return complete(instance, Transition.LAUNCHING, Result.ABANDON, reason)
+            return complete_hook(instance, Transition.LAUNCHING, Result.ABANDON, reason)
         if instance.lifecycle is Lifecycle.IN_SERVICE:
             detail = f"{instance_id} since {datetime.fromtimestamp(since, UTC):%H:%M:%S} UTC"
             return Act(action=actions.MarkUnhealthy(instance_id), reason=reason, detail=detail)

@@ -1,6 +1,8 @@
 """How members join a cluster that has a quorum.
 
 The table of single decisions is tests/unit/core/decisions/joining.py.
+
+Also tests lambda_src/etcd_aws_cluster/core/rules/hooks.py.
 """
 
 from __future__ import annotations
