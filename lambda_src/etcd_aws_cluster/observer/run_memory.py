@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field, replace
 
 from ..core.facts.model import Instance, InstanceId, LifecycleAction, Result
-from ..core.observation.view import View
+from ..core.observation.view import ThisRun, View
 
 
 @dataclass(slots=True)
@@ -48,6 +48,30 @@ class RunMemory:
         else:
             self.given_up.add(action)
 
+    def record_marked_unhealthy(self, instance_id: InstanceId) -> None:
+        """Remember that the group was told to replace an instance."""
+        self.unhealthy.add(instance_id)
+
+    def record_termination(self, instance_id: InstanceId) -> None:
+        """Remember that an instance is terminating now, as after an abandoned launch."""
+        self.abandoned.add(instance_id)
+
+    def record_snapshot_request(self, attempt: int) -> None:
+        """Remember the request for a final snapshot, so that this run does not request the same attempt again."""
+        self.requested_attempt = attempt
+
+    def record_corrupt_alarm_change(self) -> None:
+        """Remember an attempt to raise or disarm a corruption alarm, so that this run raises none afterwards."""
+        self.has_changed_corrupt_alarm = True
+
+    def record_failed_change(self, endpoint: str) -> None:
+        """Count a change that has failed at a member, so that the next attempt goes to another member."""
+        self.failed_changes[endpoint] += 1
+
+    def record_failed_transfer(self) -> None:
+        """Remember that a transfer of leadership has failed, so that the rules can continue without it."""
+        self.transfer_failed = True
+
     def allow_completion_retries(self) -> None:
         """Let the planner see the failed lifecycle actions again, because AWS has just been read."""
         self.failed.clear()
@@ -55,17 +79,15 @@ class RunMemory:
     def add_to(self, view: View) -> View:
         """Return the view, updated with what this run of the controller has done, which AWS may not show yet."""
         instances = tuple(self._with_marked_health(instance) for instance in view.group.instances)
-        return replace(
-            view,
-            group=replace(view.group, instances=instances),
-            # A lifecycle action whose completion failed counts as completed, so its retry waits for the next AWS read.
-            completed=frozenset(self.completed | self.failed | self.given_up),
+        this_run = ThisRun(
+            attempted_hooks=frozenset(self.completed | self.failed | self.given_up),
             has_hooks_to_retry=bool(self.failed),
             abandoned=frozenset(self.abandoned),
-            transfer_failed=self.transfer_failed,  # a transfer of leadership
+            transfer_failed=self.transfer_failed,
             requested_attempt=self.requested_attempt,
             has_changed_corrupt_alarm=self.has_changed_corrupt_alarm,
         )
+        return replace(view, group=replace(view.group, instances=instances), this_run=this_run)
 
     def _with_marked_health(self, instance: Instance) -> Instance:
         """Return the instance as unhealthy if this run has told Auto Scaling so, which AWS may not show yet."""

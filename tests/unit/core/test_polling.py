@@ -8,6 +8,7 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.core.facts.model import MemberId
+from etcd_aws_cluster.core.observation.view import ThisRun
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.rules.actions import Act, Decision, PromoteMember, Reason, Refuse, Settled, Wait
 from tests.builders import POLICY, a_view
@@ -47,5 +48,5 @@ def test_a_run_ends_when_nothing_is_left_to_wait_for(decision: Decision, lasted_
 
 
 def test_a_run_continues_to_retry_a_hook_after_a_failed_call() -> None:
-    view = replace(a_view(), has_hooks_to_retry=True)
+    view = replace(a_view(), this_run=ThisRun(has_hooks_to_retry=True))
     assert PollIntervals().delay_after(view, POLICY, Settled()) == PollIntervals().aws_cache_time

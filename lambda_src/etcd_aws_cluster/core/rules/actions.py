@@ -70,7 +70,7 @@ class MoveLeadership:
     """Transfer leadership to another member.
 
     Attributes:
-        record: The record to write first, if this move counts against the limit in ``leadership.py``.
+        record: The record to write first, if this move counts against ``MAX_LEADER_MOVES``.
     """
 
     leader: MemberId

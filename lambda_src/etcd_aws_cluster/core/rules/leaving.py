@@ -51,7 +51,8 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
 
     target = next_leader(cluster)
     # After a failed transfer, the leader is removed anyway, and the other voters elect a new one.
-    if first.member_id == leader and target and cluster.can_remove(first) and not cluster.view.transfer_failed:
+    may_transfer = not cluster.view.this_run.transfer_failed
+    if first.member_id == leader and target and cluster.can_remove(first) and may_transfer:
         return move_leadership(first, target, Reason.LEADER_LEAVING)
     return remove_first_safe(cluster, leaving, Reason.INSTANCE_LEAVING)
 

@@ -54,7 +54,7 @@ CASES = [
     ),
     (
         "a warm-pool instance passes the terminate hook after the launch hook",
-        a_view([*up(1, 2, 3), an_instance(4, "Warmed:Pending:Wait")], completed=[(4, Transition.LAUNCHING)]),
+        a_view([*up(1, 2, 3), an_instance(4, "Warmed:Pending:Wait")], attempted_hooks=[(4, Transition.LAUNCHING)]),
         "CompleteLifecycleAction(i-04, TERMINATING, CONTINUE): WARM_POOL i-04 in Warmed:Pending:Wait",
     ),
     # The record of an earlier group with the same name

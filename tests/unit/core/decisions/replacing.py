@@ -234,7 +234,7 @@ CASES = [
     ),
     (
         "the launch of an unresponsive new voter is abandoned only once",
-        new_voter_unresponsive(since={4: 1000}, completed=[(4, Transition.LAUNCHING)]),
+        new_voter_unresponsive(since={4: 1000}, attempted_hooks=[(4, Transition.LAUNCHING)]),
         "Wait: REPLACEMENT_EXPECTED 101 (i-01, peer-1)",
     ),
     (
@@ -245,7 +245,7 @@ CASES = [
             silent=[4, 5],
             desired=5,
             record=a_record(ALL_FIVE, unresponsive={4: 1000, 5: 1000}),
-            completed=[(4, Transition.LAUNCHING)],
+            attempted_hooks=[(4, Transition.LAUNCHING)],
         ),
         "MarkUnhealthy(i-05): UNRESPONSIVE i-05 since 13:30:00 UTC",
     ),

@@ -8,6 +8,7 @@ from etcd_aws_cluster.core.errors import InvariantViolationError
 from etcd_aws_cluster.core.facts.model import DataMismatch
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
+from etcd_aws_cluster.core.observation.view import ThisRun
 from etcd_aws_cluster.core.rules.actions import AddMember, RaiseCorruptAlarm
 from etcd_aws_cluster.core.rules.data_comparison import raise_corrupt_alarm
 from etcd_aws_cluster.core.stored.record import RecordState
@@ -52,7 +53,7 @@ UNSAFE = {
     "NOSPACE": mismatched(with_alarm(a_view(), "NOSPACE")),
     "CORRUPT": mismatched(with_alarm(a_view(), "CORRUPT")),
     "a stop": mismatched(a_view(desired=0)),
-    "the run has changed the alarm": replace(mismatched(a_view()), has_changed_corrupt_alarm=True),
+    "the run has changed the alarm": replace(mismatched(a_view()), this_run=ThisRun(has_changed_corrupt_alarm=True)),
 }
 EXCLUDED = UNSAFE | {
     "the group is being deleted": mismatched(a_view(deleting=True)),
@@ -82,7 +83,7 @@ def test_the_second_check_stops_an_unsafe_alarm(case):
 
 
 def test_no_member_joins_after_a_mismatch_even_without_the_alarm():
-    view = replace(mismatched(JOINING), has_changed_corrupt_alarm=True)
+    view = replace(mismatched(JOINING), this_run=ThisRun(has_changed_corrupt_alarm=True))
 
     assert decide(view, POLICY) == f"Refuse: DATA_DIFFERS {VALUES}"
     with pytest.raises(InvariantViolationError, match="INV-10"):

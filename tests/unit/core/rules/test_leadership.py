@@ -11,7 +11,7 @@ from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
 from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
-from etcd_aws_cluster.core.observation.view import FormedCluster, recorded_membership
+from etcd_aws_cluster.core.observation.view import FormedCluster, ThisRun, recorded_membership
 from etcd_aws_cluster.core.planner import plan
 from etcd_aws_cluster.core.rules import leadership
 from etcd_aws_cluster.core.rules.actions import Reason
@@ -95,7 +95,7 @@ def test_a_slow_leader_hands_over(view, target):
         pytest.param(reporting(reporting(slow_leader(), 1, slow_for_s=0), 2, **SLOW), id="a follower is slow"),
         pytest.param(moved(slow_leader(), 29), id="just moved"),
         pytest.param(moved(slow_leader(), 1799, 600, 300), id="the limit is reached"),
-        pytest.param(replace(slow_leader(), transfer_failed=True), id="this run has failed to"),
+        pytest.param(replace(slow_leader(), this_run=ThisRun(transfer_failed=True)), id="this run has failed to"),
         pytest.param(without_room(slow_leader()), id="the record cannot count the move"),
     ],
 )
@@ -140,11 +140,19 @@ def without_login(view):
         pytest.param(cut_off(zones="aaa"), "MoveLeadership(101, 102)", id="there is only one zone"),
         pytest.param(moved(cut_off(), 600), "MoveLeadership", id="a move for an earlier failure"),
         pytest.param(moved(cut_off(), 60, reason=Reason.LEADER_SLOW), "MoveLeadership", id="a move for a slow disk"),
-        pytest.param(replace(cut_off(), transfer_failed=True), "MoveLeadership", id="the record was not written"),
+        pytest.param(
+            replace(cut_off(), this_run=ThisRun(transfer_failed=True)),
+            "MoveLeadership",
+            id="the record was not written",
+        ),
         pytest.param(moved(cut_off(GRACE_S + 29), 29), "Wait: LEADERSHIP_MOVING", id="just moved"),
         pytest.param(moved(cut_off(GRACE_S + 30), 30), REPLACED, id="the move has not helped"),
         pytest.param(moved(cut_off(), -86400), REPLACED, id="a move in the future"),
-        pytest.param(replace(cut_off(2 * GRACE_S), transfer_failed=True), REPLACED, id="it still cannot be written"),
+        pytest.param(
+            replace(cut_off(2 * GRACE_S), this_run=ThisRun(transfer_failed=True)),
+            REPLACED,
+            id="it still cannot be written",
+        ),
         pytest.param(moved(cut_off(), 900, 600, 300), REPLACED, id="the limit is reached"),
         pytest.param(reporting(cut_off(), 3, symptom=Symptom.HANGS), REPLACED, id="it hangs"),
         pytest.param(reporting(cut_off(), 1, version="2.3.8"), REPLACED, id="etcd 2"),
