@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from ..core.facts.etcd_alarms import is_corruption, is_write_fence
+from ..core.facts.etcd_alarms import is_corruption, is_no_space, is_write_fence
 from ..core.facts.model import EtcdAlarm, MemberId, MemberStatus
 from ..core.facts.releases import can_corrupt_data
 from ..core.observation.view import alarms_of
@@ -86,7 +86,7 @@ def next_step(statuses: Sequence[MemberStatus], done: Collection[MemberId]) -> D
         successor = max(others, key=lambda status: status.raft_index)
         return DefragmentStep(member, successor.member_id)
 
-    space_alarms = [alarm for alarm in alarms_of(statuses) if alarm.kind == "NOSPACE"]
+    space_alarms = [alarm for alarm in alarms_of(statuses) if is_no_space(alarm)]
     if not space_alarms:
         return None
     return DisarmStep(sorted(space_alarms, key=lambda alarm: alarm.member_id))

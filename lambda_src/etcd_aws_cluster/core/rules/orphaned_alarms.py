@@ -2,6 +2,7 @@
 
 from collections.abc import Collection
 
+from ..facts.etcd_alarms import CORRUPT_KIND, NO_SPACE_KIND
 from ..facts.model import Transition
 from ..observation.view import FormedCluster
 from . import actions
@@ -21,7 +22,7 @@ def disarm_alarm_of_snapshot(cluster: FormedCluster) -> Decision | None:
     is_just_restored = cluster.stored_record.restored_at and are_all_launching
     if not is_just_restored:
         return None
-    return _disarm_orphaned_alarm(cluster, {"CORRUPT", "NOSPACE"})
+    return _disarm_orphaned_alarm(cluster, {CORRUPT_KIND, NO_SPACE_KIND})
 
 
 def disarm_alarm_of_former_member(cluster: FormedCluster) -> Decision | None:
@@ -29,7 +30,7 @@ def disarm_alarm_of_former_member(cluster: FormedCluster) -> Decision | None:
 
     Any member that is still full raises a new alarm.
     """
-    return _disarm_orphaned_alarm(cluster, {"NOSPACE"})
+    return _disarm_orphaned_alarm(cluster, {NO_SPACE_KIND})
 
 
 def _disarm_orphaned_alarm(cluster: FormedCluster, kinds: Collection[str]) -> Decision | None:

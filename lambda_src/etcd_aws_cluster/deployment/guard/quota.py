@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 
+from ...core.facts.etcd_alarms import is_no_space
 from ...core.facts.model import MemberStatus
 from ...core.observation.view import alarms_of
 
@@ -28,7 +29,7 @@ def quota_problems(
         return
 
     statuses = members()
-    is_full = any(alarm.kind == "NOSPACE" for alarm in alarms_of(statuses))
+    is_full = any(is_no_space(alarm) for alarm in alarms_of(statuses))
     is_stopped = not statuses
     if deployed_mib is None and (is_full or is_stopped):
         # The current quota is unknown, so this deployment might leave it unchanged. A refusal could then block
