@@ -1,6 +1,7 @@
 """Compares the Auto Scaling group with what the cluster needs. People and other tools can change it at any time.
 
-What could not be read is no problem. The hooks' timeouts are not checked, because the controller sends heartbeats.
+A setting that could not be read is not reported as a problem. The hooks' timeouts are not checked, because the
+controller sends heartbeats.
 """
 
 import shlex

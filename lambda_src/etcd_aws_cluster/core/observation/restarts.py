@@ -1,6 +1,6 @@
 """Counts how often each member's etcd starts (docs/contributing/decisions/0039).
 
-A member that responds between its crashes never exceeds a grace period. Its start time gives it away.
+A member that responds between its crashes never exceeds a grace period. But its start time shows each restart.
 """
 
 from collections.abc import Mapping, Sequence

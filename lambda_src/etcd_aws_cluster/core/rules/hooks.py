@@ -14,7 +14,7 @@ _FAILURES_TO_JOIN = frozenset(
         Reason.HOST_FAILED,
     }
 )
-"""Reasons to abandon a launch that lie with the instance. A restore or a stop abandons healthy instances too."""
+"""The reasons for which the instance itself is at fault. A restore or a stop also abandons healthy launches."""
 
 
 def complete_hook(instance: Instance, transition: Transition, result: Result, reason: Reason) -> Act:

@@ -47,7 +47,7 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
     if _waits_for_replacement(cluster, first):
         return None  # a later rule adds the replacement
     if cluster.can_remove(first) and _must_stay(cluster, first):
-        return None  # likewise. If no rule acts, ``wait_until_settled`` reports the refusal
+        return None  # unless a later rule adds a replacement, ``wait_until_settled`` reports the refusal
 
     target = next_leader(cluster)
     # After a failed transfer, the leader is removed anyway, and the other voters elect a new one.

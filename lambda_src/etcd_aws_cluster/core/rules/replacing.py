@@ -27,7 +27,7 @@ from .removal import remove_first_safe, remove_if_safe
 def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
     """Replace unresponsive instances. If a member runs but knows no leader, move the leadership once before that.
 
-    Only its link to the leader may be broken. Its replacement would launch in the same zone, and could not join.
+    The member may have lost only its connection to the leader. Then a replacement in the same zone could not join.
     """
     decision = _replace_after_grace_period(cluster)
     match decision:
