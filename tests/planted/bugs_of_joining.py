@@ -56,7 +56,7 @@ JOINING_BUGS = (
             "    return Act(\n        action=actions.AddMember(",
             "    if all(m.instance != instance.instance_id for m in cluster.stored_record.members):\n"
             "        from dataclasses import replace\n"
-            "        from .model import MemberId\n"
+            "        from ..facts.model import MemberId\n"
             "        first = cluster.stored_record.members[0]\n"
             "        mine = replace(first, instance=instance.instance_id, name='', peer_urls=(url,), client_urls=(),\n"
             "                       member_id=MemberId(9), is_started=False)\n"
