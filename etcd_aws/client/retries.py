@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from botocore import exceptions
 from botocore.exceptions import BotoCoreError, ClientError
@@ -20,6 +20,9 @@ from etcd_aws_cluster.aws.errors import error_code
 from ..clock import Clock
 from ..console import say
 from ..errors import InconclusiveError
+
+if TYPE_CHECKING:
+    from mypy_boto3_ssm import SSMClient
 
 MAX_OUTAGE_S = 300
 """How long a command keeps trying once it has begun to change something."""
@@ -104,7 +107,7 @@ def retry_until_confirmed(change: Callable[[], T], clock: Clock, cluster: str) -
         ) from error
 
 
-def write_parameter(ssm: Any, cluster: str, parameter: Parameter, value: str, clock: Clock) -> int:  # noqa: ANN401 - boto3's client
+def write_parameter(ssm: SSMClient, cluster: str, parameter: Parameter, value: str, clock: Clock) -> int:
     """Write one of a cluster's parameters, and return its new version."""
     return retry_until_confirmed(lambda: overwrite(ssm, parameter.of(cluster), value), clock, cluster)
 
