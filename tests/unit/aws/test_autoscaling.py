@@ -448,6 +448,7 @@ def test_suspended_processes_protection_refreshes_and_launch_errors_are_read() -
             },
             "failed_refresh": None,
             "created_at": "2024-01-01T00:00:00+00:00",
+            "desired_capacity": 3,
         }
         assert group.interventions() == {
             "suspended": [],
@@ -457,4 +458,5 @@ def test_suspended_processes_protection_refreshes_and_launch_errors_are_read() -
             "refresh": None,
             "failed_refresh": None,
             "created_at": "2024-01-01T00:00:00+00:00",
+            "desired_capacity": 3,
         }

@@ -137,9 +137,69 @@ def test_terminating_the_retained_instances_ends_a_stop_that_was_blocked_for_a_w
     assert status.count("is retained") == 2
     assert len(world.voters()) == 3
 
-    follow_status(cluster)  # terminates the retained instances
-    follow_status(cluster)  # removes the protection
+    follow_status(cluster)
     assert_stopped_with_all_data(cluster)
+
+
+def test_a_stop_pages_if_all_instances_are_protected(cluster):
+    world = cluster.world
+    for instance_id in world.voters():
+        world.group.protect(instance_id)
+
+    stop_on_schedule(cluster)
+
+    assert world.telemetry.gauges[Metric.DATA_NOT_SAVED] == 1
+    exit_code, output = cluster.run("stop etcd --yes")
+    assert exit_code == 2
+    assert BLOCKERS["protected"] in output
+
+    follow_status(cluster)
+    assert_stopped_with_all_data(cluster)
+
+
+def block_stop_during_a_pause(cluster):
+    succeed(cluster, "pause etcd --for 4h --reason repair")
+    stop_on_schedule(cluster)
+
+
+def block_stop_for_a_weekend(cluster):
+    stop_on_schedule(cluster)
+    cluster.world.clock.advance(cluster.world.policy.longest_hook)
+    cluster.wait(minutes=3)
+
+
+@pytest.mark.parametrize("block_stop", [block_stop_during_a_pause, block_stop_for_a_weekend])
+def test_the_status_never_advises_leaving_standby_during_a_stop(cluster, block_stop):
+    """AWS would raise the size to 1, and the cluster would shrink to one voter."""
+    act(cluster, "standby")
+    assert "exit-standby" in read_status(cluster)[1]
+
+    block_stop(cluster)
+
+    _, status = read_status(cluster)
+    assert "i-0001 is on standby" in status
+    assert "exit-standby" not in status
+
+
+def test_the_status_warns_against_size_0_only_before_the_stop(cluster):
+    act(cluster, "detached")
+    assert "Do not set the group's size to 0" in read_status(cluster)[1]
+
+    stop_on_schedule(cluster)
+
+    assert "Do not set the group's size to 0" not in read_status(cluster)[1]
+
+
+def test_stop_does_not_call_a_cluster_stopped_whose_members_are_all_detached(cluster):
+    world = cluster.world
+    world.group.desired = 0
+    detach(world.group, *world.voters())
+    cluster.wait(minutes=3)
+
+    exit_code, output = cluster.run("stop etcd --yes")
+
+    assert exit_code == 2
+    assert "etcd is not stopped, because a member runs outside the group" in output
 
 
 @pytest.mark.parametrize("action", sweep(CONSOLE_ACTIONS))

@@ -22,6 +22,12 @@ def shutdown_blockers(view: View) -> list[str]:
     return blockers
 
 
+def is_held_by_protection(view: View) -> bool:
+    """Whether the group has instances in service, and scaling in terminates none of them."""
+    in_service = [instance for instance in _staying_instances(view) if instance.lifecycle is Lifecycle.IN_SERVICE]
+    return bool(in_service) and all(instance.is_protected for instance in in_service)
+
+
 def members_outside_group(view: View) -> list[str]:
     """Return the instance, or else the peer URL, of each recorded member that may run outside the group."""
     record = view.stored.record

@@ -67,6 +67,13 @@ def test_the_voters_stay_without_an_alarm_while_auto_scaling_has_yet_to_scale_in
     assert decide(at_size_0(an_instance(1))).startswith("Wait: REPLACEMENT_EXPECTED")
 
 
+@pytest.mark.parametrize(("protected", "outcome"), [({1, 2, 3}, "Refuse: DATA_NOT_SAVED"), ({1, 2}, "Settled")])
+def test_protection_is_reported_at_once_if_auto_scaling_has_nothing_to_scale_in(protected, outcome):
+    instances = [replace(an_instance(number), is_protected=number in protected) for number in (1, 2, 3)]
+
+    assert decide(a_view(instances, members=VOTERS, desired=0)).startswith(outcome)
+
+
 def test_standby_is_no_stop_even_if_it_lowers_the_size_to_0():
     view = a_view([STANDBY], members=[a_member(1)], desired=0)
 
