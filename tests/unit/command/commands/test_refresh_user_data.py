@@ -84,11 +84,18 @@ def test_the_refusal_has_the_aws_command_for_the_same_refresh(attached):
     assert preferences == {"MinHealthyPercentage": 100, "MaxHealthyPercentage": 100, "SkipMatching": False}
 
 
-@pytest.mark.parametrize("user_data", [AGENT, f"# {CONTAINER}{AGENT}", ""], ids=["agent", "comment", "in the image"])
-def test_user_data_without_the_container_gets_no_warning(attached, user_data):
+@pytest.mark.parametrize("user_data", [AGENT, f"# {CONTAINER}{AGENT}"], ids=["agent", "comment"])
+def test_the_agent_without_the_container_gets_no_warning(attached, user_data):
     set_user_data(attached, {"lt-1:3": user_data})
 
     assert "Warning" not in output_before_question(attached)
+
+
+@pytest.mark.parametrize("user_data", ["", "etcd --discovery $URL", "docker run example/renamed-fork"])
+def test_user_data_with_neither_the_agent_nor_the_container_gets_a_warning(attached, user_data):
+    set_user_data(attached, {"lt-1:3": user_data})
+
+    assert "does not contain the agent" in output_before_question(attached)
 
 
 def test_the_container_beside_the_agent_gets_a_warning(attached):
