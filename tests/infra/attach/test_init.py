@@ -234,3 +234,11 @@ def test_without_a_region_the_message_says_how_to_set_one(answers, monkeypatch, 
     session.region_name = None
     monkeypatch.setattr(boto3.session, "Session", lambda **_: session)
     assert "Add --region" in refusal_of(INIT)
+
+
+def test_the_container_gets_no_warning_because_the_next_steps_replace_it(capsys):
+    assert main(INIT) == 0
+
+    output = capsys.readouterr().out
+    assert "the user data of new instances" not in output
+    assert "--agent-lines" in output
