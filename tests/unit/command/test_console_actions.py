@@ -256,6 +256,20 @@ def test_destroy_blocks_writes_although_an_outdated_list_lacks_a_members_instanc
     assert cluster.data_of(name) == cluster.world.written
 
 
+def test_destroy_blocks_writes_although_an_outdated_status_shows_all_instances_protected(cluster):
+    world = cluster.world
+    for instance_id in world.voters():
+        world.group.protect(instance_id)
+    stop_on_schedule(cluster)
+    outdated_statuses = [cluster.status()] * 2
+    read_current_status = cluster.status
+    cluster.status = lambda: outdated_statuses.pop() if outdated_statuses else read_current_status()
+
+    output = succeed(cluster, "destroy etcd --yes")
+
+    assert "The data is in last.db@" in output
+
+
 @pytest.mark.sweep
 def test_destroy_needs_force_if_a_detached_member_already_blocks_a_stop(cluster):
     act(cluster, "detached")
