@@ -25,9 +25,10 @@ from .removal import remove_first_safe, remove_if_safe
 
 
 def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
-    """Replace unresponsive instances. If a member runs but knows no leader, move the leadership once before that.
+    """Mark an instance unhealthy after its grace period, so that the group replaces it.
 
-    The member may have lost only its connection to the leader. Then a replacement in the same zone could not join.
+    If its member runs but knows no leader, move the leadership once before that. The member may have lost only its
+    connection to the leader, and then a replacement in the same zone could not join.
     """
     decision = _replace_after_grace_period(cluster)
     match decision:
@@ -35,6 +36,27 @@ def replace_unresponsive_instances(cluster: FormedCluster) -> Decision | None:
             return leadership.postpone_replacement(cluster, instance_id) or decision
         case _:
             return decision
+
+
+def _replace_after_grace_period(cluster: FormedCluster) -> Decision | None:
+    """Make the group replace an instance that has had no healthy voter for the whole grace period."""
+    for instance_id, since in cluster.desired_record.unresponsive_since.items():
+        instance = cluster.view.group.find(instance_id)
+        if instance is None or not _has_exceeded_grace(cluster, instance):
+            continue
+        if not instance.is_healthy_in_group:
+            continue
+        if _waits_for_its_turn(cluster, instance):
+            return Wait(reason=Reason.ONE_AT_A_TIME, detail=f"before {instance_id} is replaced")
+
+        reason = _reason_to_replace(cluster, instance)
+        # The group ignores an instance's health until it is in service, so a launch has to be abandoned instead.
+        if cluster.view.is_waiting(instance, Transition.LAUNCHING):
+            return complete_hook(instance, Transition.LAUNCHING, Result.ABANDON, reason)
+        if instance.lifecycle is Lifecycle.IN_SERVICE:
+            detail = f"{instance_id} since {datetime.fromtimestamp(since, UTC):%H:%M:%S} UTC"
+            return Act(action=actions.MarkUnhealthy(instance_id), reason=reason, detail=detail)
+    return None
 
 
 def remove_members_of_terminated_instances(cluster: FormedCluster) -> Decision | None:
@@ -92,27 +114,6 @@ def is_being_replaced(cluster: FormedCluster, instance: Instance) -> bool:
     """Whether Auto Scaling has marked an instance in service as unhealthy, but is not terminating it yet."""
     is_terminating = cluster.view.group.ec2_state(instance.instance_id).has_begun_terminating
     return not instance.is_healthy_in_group and instance.lifecycle is Lifecycle.IN_SERVICE and not is_terminating
-
-
-def _replace_after_grace_period(cluster: FormedCluster) -> Decision | None:
-    """Make the group replace an instance that has had no healthy voter for the whole grace period."""
-    for instance_id, since in cluster.desired_record.unresponsive_since.items():
-        instance = cluster.view.group.find(instance_id)
-        if instance is None or not _has_exceeded_grace(cluster, instance):
-            continue
-        if not instance.is_healthy_in_group:
-            continue
-        if _waits_for_its_turn(cluster, instance):
-            return Wait(reason=Reason.ONE_AT_A_TIME, detail=f"before {instance_id} is replaced")
-
-        reason = _reason_to_replace(cluster, instance)
-        # The group ignores an instance's health until it is in service, so a launch has to be abandoned instead.
-        if cluster.view.is_waiting(instance, Transition.LAUNCHING):
-            return complete_hook(instance, Transition.LAUNCHING, Result.ABANDON, reason)
-        if instance.lifecycle is Lifecycle.IN_SERVICE:
-            detail = f"{instance_id} since {datetime.fromtimestamp(since, UTC):%H:%M:%S} UTC"
-            return Act(action=actions.MarkUnhealthy(instance_id), reason=reason, detail=detail)
-    return None
 
 
 def _has_exceeded_grace(cluster: FormedCluster, instance: Instance) -> bool:
