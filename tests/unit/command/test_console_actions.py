@@ -270,6 +270,17 @@ def test_destroy_blocks_writes_although_an_outdated_status_shows_all_instances_p
     assert "The data is in last.db@" in output
 
 
+def test_destroy_blocks_writes_although_the_alarm_outlasts_the_blocked_stop(cluster):
+    act(cluster, "protected")
+    stop_on_schedule(cluster)
+    read_current_status = cluster.status
+    cluster.status = lambda: read_current_status() | {"alarms": ["DataNotSaved"]}
+
+    output = succeed(cluster, "destroy etcd --yes")
+
+    assert "The data is in last.db@" in output
+
+
 @pytest.mark.sweep
 def test_destroy_needs_force_if_a_detached_member_already_blocks_a_stop(cluster):
     act(cluster, "detached")
