@@ -10,6 +10,7 @@ from etcd_aws_cluster.api.names import backup_name
 from etcd_aws_cluster.core.facts.policy import Policy
 from tests.infra.advice import StackCapabilities
 from tests.support.command_harness import CommandHarness
+from tests.support.launch_templates import encoded
 from tests.support.templates import ATTACHED, HTTPS
 
 _PREPARED_FOR_STOPS = StackCapabilities(ATTACHED | {"etcd:members_role_name": "members"})
@@ -66,6 +67,11 @@ class ClusterOfKind(CommandHarness):
             self.world.backups.add("manual.db", frozenset({"an earlier write"}))
         self.world.write()
         self._write_after_each_final_snapshot()
+
+    def describe_launch_template_versions(self, **_request):
+        """The user data of an attached group, which ``refresh`` reads."""
+        user_data = encoded("python3 etcd-aws-agent.pyz")
+        return {"LaunchTemplateVersions": [{"LaunchTemplateData": {"UserData": user_data}}]}
 
     def _write_after_each_final_snapshot(self):
         """The real backup function works in the background, so a client can write before the controller looks again."""
