@@ -47,11 +47,15 @@ class LaunchSource:
         return None
 
     def read_user_data(self) -> UserData:
-        """Decode and search the user data, which is empty if there is none.
+        """Decode and search the user data, once for all checks. It is empty if there is none.
 
         Raises:
             UnreadableUserDataError: The user data cannot be found or decoded.
         """
+        return self._user_data
+
+    @cached_property
+    def _user_data(self) -> UserData:
         if self.data is None:
             raise UnreadableUserDataError("their launch template or configuration was not found")
         return search_user_data(decode_user_data(self.data.get("UserData", "")))
