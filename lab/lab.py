@@ -27,12 +27,13 @@ from lab.paths import CACHE, DEFAULT_DIRECTORY, ETCDS, ROOT, LabError
 from lab.proxies import proxy_group
 from lab.settings import OPERATOR_ROLE, OPERATOR_SESSION, with_lab_client
 from lab.setup import agent_bundle, ministack_python
-from lab.site import LabState, free_cidr
+from lab.site import LabState, reserve_network
 from lab.starter import AWS_LOG, Starter, can_mount
 from tools.etcd import etcd as fetched_etcd
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
+    from socket import socket
 
 _START_TIMEOUT_S: Final = 120.0
 
@@ -108,13 +109,14 @@ class Lab(FaultInjection):
         clock_steps = self._clock_steps and clock.can_step()
         clock.set_offset(self.directory, 0)
 
-        # Labs that start at the same time must not choose the same ports and network.
-        with processes.one_at_a_time(CACHE / "lab-start.lock"):
+        cidr, reservation = reserve_network()
+        # Labs that start at the same time must not choose the same ports.
+        with reservation, processes.one_at_a_time(CACHE / "lab-start.lock"):
             aws_port, control_port = processes.free_ports(2)
             self._state = LabState(
                 aws_port=aws_port,
                 control_port=control_port,
-                cidr=free_cidr(),
+                cidr=cidr,
                 etcd=str(etcd),
                 account=self._account,
                 enforce_iam=self._enforce_iam,
@@ -122,7 +124,7 @@ class Lab(FaultInjection):
                 small_disks=small_disks,
                 clock_steps=clock_steps,
             )
-            self._start_processes(aws_python, bundle)
+            self._start_processes(aws_python, bundle, reservation)
 
     def _default_etcd(self) -> Path:
         """Return the lab's etcd binary, after checking that it and the etcdctl beside it are executable."""
@@ -144,10 +146,10 @@ class Lab(FaultInjection):
             Etcds(self.directory / ETCDS).add(release, binary)
         self.directory.mkdir(parents=True, exist_ok=True)
 
-    def _start_processes(self, aws_python: Path, bundle: Path) -> None:
+    def _start_processes(self, aws_python: Path, bundle: Path, reservation: socket) -> None:
         starter = Starter(self.state, self.directory, self._preexec)
         try:
-            starter.start_aws(aws_python)
+            starter.start_aws(aws_python, reservation)
             self.wait_for(self._is_aws_responding, _START_TIMEOUT_S, "the local AWS to respond")
             if self._simulated_hosts:
                 starter.start_hosts(self._link_agent(bundle))

@@ -67,6 +67,7 @@ def start(
     environment: Mapping[str, str],
     directory: Path,
     preexec: Callable[[], None] | None = None,
+    pass_fds: Sequence[int] = (),
 ) -> tuple[subprocess.Popen[bytes], Started]:
     """Start a process in a session of its own, its output in a log file.
 
@@ -76,6 +77,7 @@ def start(
         environment: its whole environment.
         directory: its working directory.
         preexec: called in the child before the program.
+        pass_fds: file descriptors that it inherits.
     """
     log.parent.mkdir(parents=True, exist_ok=True)
     with log.open("ab") as output:
@@ -87,6 +89,7 @@ def start(
             env=dict(environment),
             cwd=directory,
             start_new_session=True,
+            pass_fds=pass_fds,
             preexec_fn=preexec,  # noqa: PLW1509  # one system call, no locks
         )
     for pid, child in list(_CHILDREN.items()):  # other hosts' threads start and stop theirs meanwhile

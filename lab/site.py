@@ -100,22 +100,19 @@ class LabState:
         return cls(**saved, processes=processes)
 
 
-def guard_address(cidr: str) -> str:
-    """The last address of a lab's network: its local AWS listens there, so that no other lab takes the network."""
-    return str(ipaddress.ip_network(cidr)[-2])
+def reserve_network() -> tuple[str, socket.socket]:
+    """Return a loopback network that no other lab uses, and the socket that reserves it until it is closed.
 
-
-def free_cidr() -> str:
-    """A loopback network that no other lab uses.
+    The socket listens on the network's last address. A lock file would not keep out the labs of another clone.
 
     Raises:
         LabError: all are taken, or this system binds no loopback addresses but 127.0.0.1.
     """
     for second in _NETWORKS:
         cidr = f"127.{second}.0.0/16"
+        last_address = str(ipaddress.ip_network(cidr)[-2])
         try:
-            with socket.create_server((guard_address(cidr), METADATA_PORT)):
-                return cidr
+            return cidr, socket.create_server((last_address, METADATA_PORT))
         except OSError as error:
             last = error
     raise LabError(f"no loopback network is free ({last}); the lab needs Linux, where all of 127.0.0.0/8 can be bound")

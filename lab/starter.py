@@ -15,11 +15,12 @@ from lab.deployment import ACCESS_KEY_ID, SECRET_ACCESS_KEY
 from lab.loopback_only import sealed
 from lab.paths import CUT_OFF, ETCDS, ROOT
 from lab.private_network import NAMESPACE_VARIABLE
-from lab.site import METADATA_PORT, LabState, guard_address
+from lab.site import METADATA_PORT, LabState
 from tools.etcd import FOLDER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
+    from socket import socket
 
 AWS_LOG: Final = "local-aws.log"
 # Its mounts are its own and end with it; it execs, so the process id stays.
@@ -49,8 +50,8 @@ class Starter:
         self._directory = directory
         self._preexec = preexec
 
-    def start_aws(self, python: Path) -> None:
-        """Start the local AWS with MiniStack's own Python environment."""
+    def start_aws(self, python: Path, reservation: socket) -> None:
+        """Start the local AWS with MiniStack's own Python environment. It keeps the network's reservation open."""
         temporary = self._directory / "tmp"
         shutil.rmtree(temporary, ignore_errors=True)
         temporary.mkdir(parents=True)
@@ -70,9 +71,9 @@ class Starter:
         command: list[str | Path] = [
             *(python, "-m", "local_aws", "--port", str(self._state.aws_port)),
             *("--control-port", str(self._state.control_port), "--metadata-port", str(METADATA_PORT)),
-            *("--hold", guard_address(self._state.cidr), "--children", json.dumps(for_functions)),
+            *("--children", json.dumps(for_functions)),
         ]
-        self._start("local-aws", command, environment, ROOT / "lab", AWS_LOG)
+        self._start("local-aws", command, environment, ROOT / "lab", AWS_LOG, pass_fds=[reservation.fileno()])
 
     def start_hosts(self, agent: Path) -> None:
         """Start the hosts' process."""
@@ -102,10 +103,22 @@ class Starter:
         return clock.variables(self._directory) if self._state.clock_steps else {}
 
     def _start(
-        self, name: str, command: Sequence[str | Path], environment: dict[str, str], folder: Path, log: str
+        self,
+        name: str,
+        command: Sequence[str | Path],
+        environment: dict[str, str],
+        folder: Path,
+        log: str,
+        *,
+        pass_fds: Sequence[int] = (),
     ) -> None:
         _, started = processes.start(
-            command, log=self._directory / log, environment=sealed(environment), directory=folder, preexec=self._preexec
+            command,
+            log=self._directory / log,
+            environment=sealed(environment),
+            directory=folder,
+            preexec=self._preexec,
+            pass_fds=pass_fds,
         )
         self._state.processes[name] = started
         self._state.save(self._directory)

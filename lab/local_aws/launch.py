@@ -8,7 +8,6 @@ import argparse
 import contextlib
 import json
 import os
-import socket
 import sys
 import threading
 import uuid
@@ -41,7 +40,6 @@ def main() -> None:
     parser.add_argument("--port", type=int, required=True, help="port of the AWS endpoint on 127.0.0.1")
     parser.add_argument("--control-port", type=int, required=True, help="port of the control API on 127.0.0.1")
     parser.add_argument("--metadata-port", type=int, required=True, help="port of IMDS on each instance's address")
-    parser.add_argument("--hold", required=True, help="address to listen on, so that no other lab takes its network")
     parser.add_argument("--children", default="{}", help="JSON object: more variables for what this process starts")
     options = parser.parse_args()
     sys.argv[1:] = []
@@ -57,7 +55,6 @@ def main() -> None:
             **json.loads(options.children),
         }
     )
-    held = socket.create_server((options.hold, options.metadata_port))  # first: imports take their time
     names.check()
     control = assemble(options.metadata_port)
     server = ControlServer(control, options.control_port)
@@ -65,8 +62,7 @@ def main() -> None:
 
     from ministack.app import main as run  # noqa: PLC0415  # reads the environment on import
 
-    with held:
-        run()
+    run()
 
 
 def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement for each part
