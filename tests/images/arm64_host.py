@@ -14,6 +14,7 @@ from bootstrap_agent.build import build
 from etcd_aws_cdk.settings.recommended import ETCD_VERSION
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import DeployTimeValues, render_user_data
+from etcd_aws_cluster.api.names import agent_key, archive_key
 from lab.settings import PRODUCTION
 from tests.fakes.fake_host_aws import ADDRESS, INSTANCE, SECRET_KEY, SESSION_TOKEN, TOKEN, parameter
 from tests.images import cloud as aws
@@ -26,6 +27,8 @@ from tests.support.agent_records import a_record, an_entry
 from tests.support.disk_files import GIB, new_disk
 from tools.etcd import etcd
 
+COPIES = "copies"
+"""The stack's bucket of archives."""
 _REGION = "us-east-1"
 _SERVER_NAMES = [aws.MIRROR, *(f"{service}.{_REGION}.amazonaws.com" for service in ("s3", "ssm", "lambda"))]
 _CA_BUNDLE = "etc/ssl/certs/ca-certificates.crt"
@@ -73,7 +76,11 @@ def arm64_host(folder, **overrides):
     etcd(ETCD_VERSION)
     archive = etcd_archive(ETCD_VERSION, architecture="arm64")
     agent = build(folder / "agent.pyz").read_bytes()
-    cloud = aws.Cloud(objects={ARCHIVE_KEY: archive, AGENT_KEY: agent})
+    copies = {
+        f"{COPIES}/{archive_key(hashlib.sha256(archive).hexdigest())}": archive,
+        f"{COPIES}/{agent_key(hashlib.sha256(agent).hexdigest())}": agent,
+    }
+    cloud = aws.Cloud(objects={ARCHIVE_KEY: archive, AGENT_KEY: agent, **copies})
 
     # The tests' etcd may be built from source, so its archive does not have the official checksum.
     overrides["etcd_sha256"] = hashlib.sha256(archive).hexdigest()
@@ -100,7 +107,7 @@ def _user_data(settings, agent):
         agent_url=f"s3://{AGENT_KEY}",
         agent_sha256=hashlib.sha256(agent).hexdigest(),
         backup_bucket="backups",
-        etcd_copy=f"s3://{ARCHIVE_KEY}" if settings.copies_etcd else "",
+        copies_url=f"s3://{COPIES}" if settings.copies_etcd else "",
     )
     return render_user_data(settings, architecture="arm64", unknown=values)
 

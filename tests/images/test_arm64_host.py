@@ -6,8 +6,7 @@ import ssl
 
 import pytest
 
-from tests.images.arm64_host import arm64_host
-from tests.images.instance import AGENT_KEY, ARCHIVE_KEY
+from tests.images.arm64_host import COPIES, arm64_host
 from tests.images.virtual_machine import CLIENT_PORT, WAIT_S
 
 pytestmark = [pytest.mark.debian_root, pytest.mark.timeout(3600)]
@@ -41,7 +40,7 @@ def test_etcd_serves_with_tls_at_the_first_attempt(host):
     assert '"go-arch":"arm64"' in journal
     assert host.machine.unit_property("etcd", "NRestarts") == "0", journal
     assert host.machine.shell("systemctl --failed --no-legend") == ""
-    assert set(host.cloud.downloads()) == {AGENT_KEY, ARCHIVE_KEY}
+    assert set(host.cloud.downloads()) == {key for key in host.cloud.objects if key.startswith(f"{COPIES}/")}
 
 
 def test_etcd_runs_under_the_units_restrictions(host):

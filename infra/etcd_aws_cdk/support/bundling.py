@@ -33,7 +33,12 @@ class AgentFile(s3_assets.Asset):
     Attributes:
         sha256: The file's checksum. Hosts verify it, so that write access to the bucket does not let anyone run code
             on them.
+        all_versions: An ARN that matches the agent of each release.
     """
+
+    WILDCARD_REASON = (
+        "The wildcard covers all versions of the agent, which are the only .pyz files in the asset bucket."
+    )
 
     def __init__(self, scope: Construct, construct_id: str) -> None:
         file = Path(cast("Stage", Stage.of(scope)).outdir) / AGENT_FILE
@@ -48,6 +53,7 @@ class AgentFile(s3_assets.Asset):
 
         super().__init__(scope, construct_id, path=str(file))
         self.sha256 = hashlib.sha256(file.read_bytes()).hexdigest()
+        self.all_versions = self.bucket.arn_for_objects("*.pyz")
 
 
 def function_code(source: Path, lock_file: str, settings: Settings, *, stack: Stack) -> lambda_.Code:

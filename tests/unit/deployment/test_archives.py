@@ -1,4 +1,4 @@
-"""The copy of etcd's archive to the stack's bucket."""
+"""The copies of etcd's archive and the agent in the stack's bucket."""
 
 from __future__ import annotations
 
@@ -78,3 +78,34 @@ def test_only_a_denied_copy_points_to_the_organizations_policies(mirror, monkeyp
 
     assert f"GetObject returned {code}" in finding
     assert ("docs/deploy.md#in-an-organization" in finding) is blames_policies
+
+
+def copy_agent_with(original, *, is_stored):
+    """Copy the agent, given the original's content or the error code of reading it. Return the findings."""
+    s3 = SESSION.client("s3")
+    with scripted(s3) as script:
+        script.add_client_error(*MISSING)
+        if isinstance(original, str):
+            script.add_client_error("get_object", original)
+        else:
+            body = StreamingBody(io.BytesIO(original), len(original))
+            script.add_response("get_object", {"Body": body}, {"Bucket": "assets", "Key": "prefix/agent.pyz"})
+        if is_stored:
+            script.add_response("put_object", {}, {"Bucket": "archives", "Key": f"{SHA256}.pyz", "Body": original})
+
+        properties = {"Bucket": "archives", "Agent": {"Url": "s3://assets/prefix/agent.pyz", "Sha256": SHA256}}
+        return [finding.to_payload() for finding in archives.copy_agent(s3, properties)]
+
+
+def test_the_agent_is_copied_from_its_bucket():
+    assert copy_agent_with(ARCHIVE, is_stored=True) == []
+
+
+@pytest.mark.parametrize(("original", "reason"), [("AccessDenied", "AccessDenied"), (b"changed", "it has the SHA-256")])
+def test_a_failed_copy_of_the_agent_only_warns(monkeypatch, original, reason):
+    monkeypatch.setattr(archives, "_RETRY_S", 0)
+
+    (finding,) = copy_agent_with(original, is_stored=False)
+
+    assert finding.startswith("Warning: The agent s3://assets/prefix/agent.pyz could not be copied")
+    assert reason in finding
