@@ -124,6 +124,8 @@ def adjust(hosts: dict[str, Host], site: Site, facts: dict[str, Any]) -> None:
         host = None
     is_on = host is not None and not host.is_off
     if facts["powered"] and facts["state"] == "running" and not is_on:
+        if host is not None:
+            host.join()  # a stopped instance's etcd may still hold its ports
         hosts[instance_id] = Host(site, facts)
         hosts[instance_id].start()
     elif host is not None and is_on and not facts["powered"]:

@@ -108,7 +108,6 @@ class Ec2Fleet:
         # The group's tags win: https://docs.aws.amazon.com/autoscaling/ec2/userguide/ec2-auto-scaling-tagging.html
         tags = _template_tags(data) | {t["Key"]: t["Value"] for t in group.tags if t["PropagateAtLaunch"]} | own
         ec2._tags[instance_id] = [{"Key": key, "Value": value} for key, value in tags.items()]
-        self._changed(instance_id)
         self.announce_states()
         return Launched(instance_id, record["ImageId"], record["InstanceType"], launch_template)
 
@@ -127,16 +126,18 @@ class Ec2Fleet:
         record["State"] = {"Code": _CODES[state], "Name": state}
         if state == "terminated":
             record["_terminated_at"] = time.time()
-        self._changed(instance_id)
         self.announce_states()
 
     def announce_states(self) -> None:
-        """Send EC2's event for each instance of the account whose state has changed, in a group or not."""
+        """Send EC2's event for each instance whose state has changed, and let its host follow that state."""
         with self._lock:
             records = list(ec2._instances.values())
             changed = [each for each in records if self._announced.get(each["InstanceId"]) != each["State"]["Name"]]
             self._announced.update({each["InstanceId"]: each["State"]["Name"] for each in changed})
             entries = [_state_change(each) for each in changed]
+        for record in changed:
+            if "_group" in record:  # only the instances that a group has launched have a host
+                self._changed(record["InstanceId"])
         for entry in entries:
             eventbridge._put_events({"Entries": [entry]}, allow_aws_source=True)
 
