@@ -8,6 +8,7 @@ from etcd_aws.console import Consent
 from etcd_aws.errors import CommandError
 from etcd_aws_cluster.api.backup_operations import TakeSnapshot
 from tests.fakes.fake_functions import STATUS
+from tests.support.procedures import RESTORE_BY_HAND, SAVE_MEMBER
 
 LOGIN_TIMEOUT = "POST https://10.0.0.4:2379/v3/auth/authenticate: TimeoutError: The read operation timed out"
 UNREADABLE = {"running": True, "error": "it knows no leader, and a login needs a quorum"}
@@ -42,14 +43,14 @@ def no_snapshot(stack):
     stack.functions.respond(TakeSnapshot, CommandError("the cluster has no quorum"))
 
 
-@each_command
+@pytest.mark.parametrize(("command", "section"), [("restore", RESTORE_BY_HAND), ("destroy", SAVE_MEMBER)])
 @pytest.mark.parametrize("member", [UNREADABLE, UNREADABLE_IN_0_4_0])
 @pytest.mark.usefixtures("no_snapshot")
-def test_a_running_member_that_cannot_be_read_is_never_reported_as_lost(stack, command, member):
+def test_a_running_member_that_cannot_be_read_is_never_reported_as_lost(stack, command, section, member):
     stack.member |= member
     output = refusal(stack, command)
     assert "i-1 is running" in output
-    assert "restore.md#save-a-members-data-by-hand" in output
+    assert section in output
     assert "Save the data of i-1 first" in output
     assert "lost" not in output
 
@@ -119,6 +120,7 @@ def test_a_restore_to_an_earlier_time_names_a_running_member_too(stack):
     stack.lose_quorum(silent=["i-1"])
     stack.member |= UNREADABLE
     assert stack.restore("2026-01-17 03:14 UTC") == "backup"
+    assert not any(RESTORE_BY_HAND in line for line in stack.messages)  # that would bring the unwanted data back
     assert any("i-1 is running" in line for line in stack.messages)
 
 

@@ -1,5 +1,6 @@
 """When the controller defragments, and when it lets a full database accept writes again."""
 
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
@@ -26,6 +27,26 @@ def test_each_member_is_defragmented_once_for_each_compaction_until_there_is_roo
 
     assert len(full.defragmented) == 9
     assert full.world.etcd.alarms == set()
+
+
+def test_a_defragmentation_that_restarts_its_member_is_not_repeated():
+    full = FullDatabase()
+    etcd = full.world.etcd
+    read_metrics, killed = etcd.read_metrics, []
+
+    def run_out_of_memory(member_endpoint):
+        killed.append(member_endpoint)
+        raise EtcdError("the read timed out", timed_out=True)
+
+    def read_metrics_since_start(member_endpoint):
+        metrics = read_metrics(member_endpoint)
+        return replace(metrics, compactions=0) if member_endpoint in killed else metrics
+
+    etcd.defragment, etcd.read_metrics = run_out_of_memory, read_metrics_since_start
+    full.compact(70)
+    full.world.live(minutes=15)
+
+    assert len(killed) == len(set(killed)) == 3
 
 
 def test_a_full_member_is_not_defragmented_before_a_compaction_has_freed_something():

@@ -161,7 +161,7 @@ def test_a_surviving_members_snapshot_is_inspected(cluster):
 def test_an_unresponsive_member_that_may_have_newer_data_needs_force(cluster):
     for instance_id in cluster.world.followers():
         cluster.world.stop_for_good(instance_id)
-    assert_refused(cluster, "restore etcd --yes", "If you have saved that data or do not need it, add --force")
+    assert_refused(cluster, "restore etcd --yes", "restore it by hand. If you do not need it, add --force")
     assert_restored(cluster, "restore etcd --yes --force", "replaced.db")
 
 
