@@ -173,11 +173,18 @@ def test_earlier_settings_are_replaced_only_with_consent(capsys):
         (described(DesiredCapacity=11), "desired capacity is 11"),
         ({"DescribeLifecycleHooks": hooks("drain")}, "the hook drain"),
         (container_with("-e ETCD_CLIENT_PORT=443"), "etcd:etcd_client_port: got 443"),
+        (container_with("-e PROXY_ASG=production"), "sets PROXY_ASG to 'production'"),
     ],
 )
 def test_a_refused_group_gets_no_settings(answers, refusal_of, facts, reason):
     answers |= facts
     assert reason in refusal_of(INIT)
+
+
+@pytest.mark.parametrize("value", [NAME, "$GROUP", ""])
+def test_members_that_share_their_user_data_with_proxies_are_accepted(answers, value):
+    answers |= described(AutoScalingGroupName=NAME) | container_with(f"${{IS_PROXY:+-e PROXY_ASG={value} }}")
+    assert main(INIT) == 0
 
 
 def test_with_several_security_groups_the_user_chooses_one(answers, refusal_of):
