@@ -6,7 +6,8 @@ from typing import Any
 
 import boto3
 
-from .user_data import UnreadableUserDataError, decode_user_data
+from .units import find_units, start_problems
+from .user_data import UnreadableUserDataError, decode_parts, decode_user_data
 from .user_data_search import UserData, search_user_data
 
 
@@ -54,11 +55,25 @@ class LaunchSource:
         """
         return self._user_data
 
+    def start_problems(self) -> list[str]:
+        """Return why etcd's unit would not start with the agent. Each message continues "the user data".
+
+        Raises:
+            UnreadableUserDataError: The user data cannot be found or decoded.
+        """
+        user_data = self.read_user_data()
+        units = find_units(decode_parts(self._encoded_user_data))
+        return list(start_problems(units, user_data))
+
     @cached_property
     def _user_data(self) -> UserData:
+        return search_user_data(decode_user_data(self._encoded_user_data))
+
+    @property
+    def _encoded_user_data(self) -> str:
         if self.data is None:
             raise UnreadableUserDataError("their launch template or configuration was not found")
-        return search_user_data(decode_user_data(self.data.get("UserData", "")))
+        return str(self.data.get("UserData", ""))
 
 
 def launch_sources(session: boto3.session.Session, group: Mapping[str, Any]) -> list[LaunchSource]:

@@ -25,7 +25,7 @@ from tests.infra.attach.existing_groups import (
     launches,
     session_with,
 )
-from tests.support import attach_guide
+from tests.support import attach_guide, cloud_configs
 
 NAME = "legacy-etcd"
 INIT = ["init", NAME, "--attach"]
@@ -135,6 +135,17 @@ def test_the_next_steps_are_the_guides_commands_after_the_warning_of_rolling_upd
     assert "--max-size 4" in recommendations
     commands = [line.strip() for line in steps.replace(" && ", "\n     ").splitlines() if line.startswith("     ")]
     assert commands == "".join(attach_guide.blocks("Steps", "sh")[1:]).splitlines()
+
+
+def test_on_coreos_the_image_and_its_registry_come_up_before_the_deployment(answers, capsys):
+    answers["DescribeLaunchTemplateVersions"] = launches(cloud_configs.WITH_CONTAINER["write_files-stop"])
+
+    assert main(INIT) == 0
+
+    preparations, _, steps = capsys.readouterr().out.partition("2. Deploy")
+    assert "docs/attach.md#the-agent-as-a-container-image" in preparations
+    assert "private registry" in preparations
+    assert f"check-group {NAME} --agent-lines --image IMAGE\n" in steps
 
 
 def test_outside_a_clone_the_next_steps_use_the_plain_template_and_keep_the_region(capsys):

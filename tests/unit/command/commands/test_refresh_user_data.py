@@ -11,6 +11,7 @@ import pytest
 from botocore.exceptions import EndpointConnectionError
 
 from tests.fakes.fake_session import aws_error
+from tests.support import cloud_configs
 from tests.support.launch_templates import encoded, launches_by_version, mixed_policy
 
 CONTAINER = "docker run monsantoco/etcd-aws-cluster\n"
@@ -102,6 +103,31 @@ def test_the_container_beside_the_agent_gets_a_warning(attached):
     set_user_data(attached, {"lt-1:3": CONTAINER + AGENT})
 
     assert "also seems to run the bash container" in output_before_question(attached)
+
+
+@pytest.mark.parametrize("shape", cloud_configs.WITH_CONTAINER)
+def test_a_converted_cloud_config_gets_no_warning(attached, shape):
+    set_user_data(attached, {"lt-1:3": cloud_configs.converted(cloud_configs.WITH_CONTAINER[shape])})
+
+    assert "Warning" not in output_before_question(attached)
+
+
+@pytest.mark.parametrize(
+    ("edit", "warning"),
+    [
+        (cloud_configs.remove_container, "also seems to run the bash container"),
+        (cloud_configs.remove_old_drop_in, "has EnvironmentFile=/etc/sysconfig/etcd-peers for etcd2.service"),
+        (cloud_configs.start_etcd, "gives etcd2.service `command: stop`"),
+    ],
+)
+def test_each_forgotten_edit_of_a_cloud_config_gets_its_warning(attached, edit, warning):
+    config = cloud_configs.converted(cloud_configs.WITH_CONTAINER["drop-ins-stop"], forget=edit)
+    set_user_data(attached, {"lt-1:3": config})
+
+    output = output_before_question(attached)
+
+    assert warning in output
+    assert output.count("Warning") == 1
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,135 @@
+"""Finds the systemd units that user data defines, and the mistakes that keep the agent's unit from starting.
+
+The command has no YAML parser. A cloud-config is read by its indentation, so lists in flow style are not seen.
+"""
+
+import json
+import re
+import textwrap
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+from .user_data import decompress, text_of
+from .user_data_search import AGENT, UserData, code_of, without_comments
+
+_JSON_LISTS = (("coreos", "units"), ("write_files",), ("systemd", "units"), ("storage", "files"))
+_YAML_LIST_ITEM = re.compile(r"^(?P<indent> *)-(?= |$).*(?:\n(?P=indent) .*|\n *$)*", re.MULTILINE)
+_YAML_FIELD = re.compile(r"""^["']?(name|path|command)["']?: +["']?([^\s"']+)""", re.MULTILINE)
+_HEREDOC = re.compile(r"""^(?P<command>.*<<-? *["'\\]?(?P<end>\w+)\b.*)\n(?:.*\n)*?[ \t]*(?P=end)$""", re.MULTILINE)
+_UNIT_IN_PATH = re.compile(r"/systemd/system/([\w@.-]+\.service)")
+
+_DIRECTIVE_START = re.compile(r"^[ \t]*(?=[A-Z][a-z]\w* *=)", re.MULTILINE)
+_REQUIRED_PEERS_FILE = re.compile(r"\bEnvironmentFile *= *(/[\w./-]*etcd-peers)(?![\w.-])")
+
+
+@dataclass
+class Unit:
+    """What user data says about a unit.
+
+    Attributes:
+        code: The unit's file and its drop-ins, without comments.
+        command: The last ``command`` that a cloud-config of CoreOS gives to the unit.
+    """
+
+    code: str = ""
+    command: str | None = None
+
+
+class _Entry(NamedTuple):
+    """A unit or a file in the user data. ``text`` has all of it, including any drop-ins."""
+
+    fields: Mapping[str, Any]
+    text: str
+
+
+def find_units(parts: Iterable[bytes]) -> Mapping[str, Unit]:
+    """Return the units, by name, that cloud-configs, Ignition configs and the heredocs of scripts define or change."""
+    units: dict[str, Unit] = defaultdict(Unit)
+    for part in parts:
+        for entry in _entries_of(part):
+            if name := _unit_name(entry):
+                unit = units[name]
+                unit.code += f"{code_of(entry.text)}\n"
+                unit.command = entry.fields.get("command", unit.command)
+    return dict(units)
+
+
+def start_problems(units: Mapping[str, Unit], user_data: UserData) -> Iterator[str]:
+    """Yield why a unit that runs the agent would not start. Each message continues "the user data"."""
+    for name, unit in units.items():
+        if not _runs_agent_first(unit):
+            continue
+
+        if unit.command == "stop":
+            yield (
+                f"gives {name} `command: stop`. Unless another unit starts etcd, new instances cannot join. Change it "
+                "to `command: start` (docs/attach.md#coreos-and-other-hosts-with-docker)"
+            )
+
+        for path in dict.fromkeys(_REQUIRED_PEERS_FILE.findall(unit.code)):
+            if not _may_be_created(path, unit, user_data):
+                yield (
+                    f"has EnvironmentFile={path} for {name}, but does not create that file. systemd then fails before "
+                    f"it runs the agent, and new instances cannot join. Change the line to EnvironmentFile=-{path}, "
+                    "with a dash (docs/attach.md#coreos-and-other-hosts-with-docker)"
+                )
+
+
+def _runs_agent_first(unit: Unit) -> bool:
+    directives = _DIRECTIVE_START.split(unit.code)  # YAML can fold a directive into several lines
+    return any(directive.startswith("ExecStartPre") and AGENT.search(directive) for directive in directives)
+
+
+def _may_be_created(path: str, unit: Unit, user_data: UserData) -> bool:
+    """Whether anything outside the unit may write this file. Without the file, systemd runs no command of the unit."""
+    if user_data.runs_container:
+        return True
+
+    own_lines = {line.strip() for line in unit.code.splitlines()}
+    other_lines = {line.strip() for line in user_data.code.splitlines()} - own_lines
+    return any(path in line and "EnvironmentFile" not in line for line in other_lines)
+
+
+def _unit_name(entry: _Entry) -> str | None:
+    if match := _UNIT_IN_PATH.search(str(entry.fields.get("path"))):
+        return match[1]
+    name = str(entry.fields.get("name"))
+    return name if name.endswith(".service") else None
+
+
+def _entries_of(part: bytes) -> list[_Entry]:
+    text = decompress(part).decode("utf-8-sig", errors="replace")
+    try:
+        config = json.loads(text.removeprefix("#cloud-config"))
+        return list(_json_entries(config))
+    except (ValueError, RecursionError):
+        text = without_comments(text)  # a comment can have any indentation
+        return [*_yaml_entries(text), *_heredoc_entries(text)]
+
+
+def _json_entries(config: object) -> Iterator[_Entry]:
+    for keys in _JSON_LISTS:
+        for item in _list_at(config, keys):
+            if isinstance(item, dict):
+                yield _Entry(item, text_of([json.dumps(item).encode()]))
+
+
+def _list_at(value: object, keys: Iterable[str]) -> list[object]:
+    """Return the list below these nested keys. It is empty if the config has another structure."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value if isinstance(value, list) else []
+
+
+def _yaml_entries(text: str) -> Iterator[_Entry]:
+    """Yield the items of the outermost lists, such as ``units`` and ``write_files``."""
+    for item in _YAML_LIST_ITEM.finditer(text):
+        mapping = textwrap.dedent(item[0].replace("-", " ", 1))
+        yield _Entry(dict(_YAML_FIELD.findall(mapping)), item[0])
+
+
+def _heredoc_entries(text: str) -> Iterator[_Entry]:
+    for heredoc in _HEREDOC.finditer(text):
+        yield _Entry({"path": heredoc["command"]}, heredoc[0])
