@@ -145,6 +145,12 @@ def attached_with_bucket(bucket, user_data):
     return IS_ATTACHED | {"DescribeStacks": {"Stacks": [stack]}, "DescribeLaunchTemplateVersions": template}
 
 
+def attached_with_agent(sha256, user_data):
+    """Return the responses for an attached group whose stack has an agent with this checksum."""
+    stack = _STACK | {"Outputs": [{"OutputKey": "AgentSha256", "OutputValue": sha256}]}
+    return IS_ATTACHED | {"DescribeStacks": {"Stacks": [stack]}, "DescribeLaunchTemplateVersions": launches(user_data)}
+
+
 DENIED: dict[str, Answer] = {"DescribeAutoScalingGroups": "AccessDenied: not authorized"}
 
 
