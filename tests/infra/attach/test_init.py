@@ -25,7 +25,7 @@ from tests.infra.attach.existing_groups import (
     launches,
     session_with,
 )
-from tests.support import attach_guide
+from tests.support import attach_guide, cloud_configs
 
 NAME = "legacy-etcd"
 INIT = ["init", NAME, "--attach"]
@@ -137,6 +137,17 @@ def test_the_next_steps_are_the_guides_commands_after_the_warning_of_rolling_upd
     assert commands == "".join(attach_guide.blocks("Steps", "sh")[1:]).splitlines()
 
 
+def test_on_coreos_the_image_and_its_registry_come_up_before_the_deployment(answers, capsys):
+    answers["DescribeLaunchTemplateVersions"] = launches(cloud_configs.WITH_CONTAINER["write_files-stop"])
+
+    assert main(INIT) == 0
+
+    preparations, _, steps = capsys.readouterr().out.partition("2. Deploy")
+    assert "docs/attach.md#the-agent-as-a-container-image" in preparations
+    assert "private registry" in preparations
+    assert f"check-group {NAME} --agent-lines --image IMAGE\n" in steps
+
+
 def test_outside_a_clone_the_next_steps_use_the_plain_template_and_keep_the_region(capsys):
     assert main([*INIT, "--region", "eu-west-1"]) == 0
     commands = re.findall(r"^     (.*)", capsys.readouterr().out, re.MULTILINE)
@@ -173,11 +184,18 @@ def test_earlier_settings_are_replaced_only_with_consent(capsys):
         (described(DesiredCapacity=11), "desired capacity is 11"),
         ({"DescribeLifecycleHooks": hooks("drain")}, "the hook drain"),
         (container_with("-e ETCD_CLIENT_PORT=443"), "etcd:etcd_client_port: got 443"),
+        (container_with("-e PROXY_ASG=production"), "sets PROXY_ASG to 'production'"),
     ],
 )
 def test_a_refused_group_gets_no_settings(answers, refusal_of, facts, reason):
     answers |= facts
     assert reason in refusal_of(INIT)
+
+
+@pytest.mark.parametrize("value", [NAME, "$GROUP", ""])
+def test_members_that_share_their_user_data_with_proxies_are_accepted(answers, value):
+    answers |= described(AutoScalingGroupName=NAME) | container_with(f"${{IS_PROXY:+-e PROXY_ASG={value} }}")
+    assert main(INIT) == 0
 
 
 def test_with_several_security_groups_the_user_chooses_one(answers, refusal_of):
