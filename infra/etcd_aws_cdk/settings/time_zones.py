@@ -30,6 +30,8 @@ _ABBREVIATIONS = {
 _OFFSET = re.compile(
     r"(?:UTC|GMT)? ?(?P<sign>[+-]) ?(?P<hours>01[0-4]|[01]?[0-9]|2[0-3])(?::?(?P<minutes>[0-5][0-9]))?", re.IGNORECASE
 )
+_MAX_HOURS = {"+": 14, "-": 12}
+"""No place has a larger offset. A larger number is something else, such as the end of the range 14:00-15:00."""
 
 
 class TimeZone(NamedTuple):
@@ -68,6 +70,9 @@ def _read_offset(text: str) -> TimeZone | None:
         return None
 
     hours = int(match["hours"])
+    if hours > _MAX_HOURS[match["sign"]]:
+        return None
+
     minutes = int(match["minutes"] or 0)
     offset = timedelta(hours=hours, minutes=minutes)
 

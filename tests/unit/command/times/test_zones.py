@@ -7,7 +7,6 @@ import functools
 import itertools
 import re
 import runpy
-import time
 import zoneinfo
 from datetime import UTC, datetime
 
@@ -24,20 +23,8 @@ OFFSETS = ["UTC+2", "utc + 2", "GMT-5", "UTC+02:00", "+02:00", "+0200"]
 NOW = datetime(2026, 12, 17, tzinfo=UTC).timestamp()
 IN_SUMMER = ["WEST", "CEST", "EEST", "EDT", "MDT", "PDT"]
 IN_WINTER = ["WET", "CET", "cet", "MET", "EET", "EST", "MST", "PST"]
-
-
-@pytest.fixture(autouse=True)
-def local_zone():
-    """Sets this computer's time zone, which is UTC at first."""
-    with pytest.MonkeyPatch.context() as patch:
-
-        def set_zone(rule):
-            patch.setenv("TZ", rule)
-            time.tzset()
-
-        set_zone("UTC")
-        yield set_zone
-    time.tzset()
+IRELAND = "IST-1GMT0,M10.5.0,M3.5.0/1"
+PHILIPPINES = "PST-8"
 
 
 def in_utc(typed):
@@ -97,6 +84,43 @@ def test_this_computers_own_abbreviations_have_seasons_too(local_zone):
 def test_the_output_of_date_in_arizona_is_accepted_there(local_zone):
     local_zone("MST7")
     assert in_utc("Wed Jul  1 14:00:00 MST 2026") == "21:00"
+
+
+def test_yesterday_in_arizona_does_not_end_at_denvers_midnight(local_zone):
+    local_zone("MST7")
+    before_midnight = datetime.fromisoformat("2026-07-01T23:30-07:00").timestamp()
+
+    selection = read_selection("yesterday 14:00 MST", before_midnight)
+
+    assert selection == read_selection("2026-06-30T14:00-07:00", before_midnight)
+
+
+def test_local_time_is_correct_where_daylight_saving_time_is_negative(local_zone):
+    local_zone(IRELAND)
+    assert in_utc(f"{SUMMER} 14:00 local") == in_utc(f"{SUMMER} 14:00 IST") == "13:00"
+    assert in_utc(f"{WINTER} 14:00 local") == "14:00"
+    with pytest.raises(CommandError, match=r"that date is in winter time \(GMT\)"):
+        read_selection(f"{WINTER} 14:00 IST", NOW)
+
+
+@pytest.mark.parametrize("wall_time", ["2026-03-29 01:30", "2026-10-25 01:30"])
+def test_a_local_time_that_the_clocks_skip_or_repeat_is_refused(local_zone, wall_time):
+    local_zone(IRELAND)
+    with pytest.raises(CommandError, match="the clocks were changed"):
+        read_selection(f"{wall_time} local", NOW)
+
+
+def test_an_abbreviation_that_has_another_meaning_on_this_computer_is_refused(local_zone):
+    local_zone(PHILIPPINES)
+    with pytest.raises(CommandError, match="Replace it with the word local, or with America/Los_Angeles"):
+        read_selection("Wed Jan 14 22:00:00 PST 2026", NOW)
+    assert in_utc("Wed Jan 14 22:00:00 local 2026") == "14:00"
+    assert in_utc("Wed Jan 14 06:00:00 America/Los_Angeles 2026") == "14:00"
+
+
+def test_an_offset_decides_between_the_meanings_of_an_abbreviation(local_zone):
+    local_zone(PHILIPPINES)
+    assert in_utc(f"{WINTER} 22:00:00 +0800 PST") == in_utc(f"{WINTER} 06:00:00 -0800 PST") == "14:00"
 
 
 def test_only_a_restore_can_use_an_offset_with_minutes():
