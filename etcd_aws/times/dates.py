@@ -21,7 +21,7 @@ def _number_names(names: Sequence[str]) -> dict[str, int]:
 _MONTHS = _number_names(_MONTH_NAMES)
 _WEEKDAYS = _number_names(_WEEKDAY_NAMES)
 _DAYS_BACK = {"today": 0, "yesterday": 1}
-_ORDINAL_ENDINGS = ("st", "nd", "rd", "th")
+_ORDINAL_ENDINGS = ("st", "nd", "rd", "th")  # codespell:ignore nd
 _DAY_NAME = re.compile(rf"(?<![a-z])(?:{'|'.join([*_WEEKDAYS, *_DAYS_BACK])})(?![a-z])")
 
 _GAP = r"[ ,;./'-]*"
@@ -43,7 +43,8 @@ _FORMS = (
     re.compile(r"(?P<year>\d{4})(?P<month>\d\d)(?P<day>\d\d)"),  # 20261216
 )
 """The forms in which the order of day and month is certain."""
-_PRINTED_BY_HISTORY = re.compile(r"(?P<month>0[1-9]|1[0-2])-(?P<day>\d\d)")
+_PRINTED_BY_HISTORY = re.compile(r"(?P<month>0[1-9]|1[0-2])-(?P<day>\d\d) \d\d:\d\d(?P<seconds>:\d\d)?")
+"""With any other time of day, 03-11 may be in either order."""
 _IN_EITHER_ORDER = re.compile(
     rf"(?P<first>\d\d?)(?:[.-]|{_GAP} {_GAP})(?P<second>\d\d?)(?:{_GAP} {_GAP}{_LONG_OR_SHORT_YEAR})?"
 )
@@ -64,20 +65,20 @@ def split_day_names(text: str) -> tuple[str, list[str]]:
     return _DAY_NAME.sub(",", text), _DAY_NAME.findall(text)
 
 
-def read_date(text: str, day_names: Sequence[str], today: date, *, has_seconds: bool) -> date | None:
+def read_date(text: str, day_names: Sequence[str], today: date, *, time_of_day: str) -> date | None:
     """Return the day that a date and the names beside it mean, or None if the date has an unknown form.
 
     Args:
         text: The date without its names. If it is empty, the first name decides, or else the day is today.
         day_names: Words such as ``wed`` and ``yesterday``. A weekday alone means the most recent one.
-        has_seconds: Whether the time of day has seconds, as it does in the output of ``etcd-aws history``.
+        time_of_day: The time as it was typed, by which the output of ``etcd-aws history`` is recognized.
 
     Raises:
         CommandError: The date is ambiguous, or a name does not fit it.
         ValueError: There is no such date.
     """
     if text:
-        day = _read_calendar_date(text, today, has_seconds=has_seconds)
+        day = _read_calendar_date(text, today, time_of_day=time_of_day)
     elif day_names:
         day = _most_recent(day_names[0], today)
     else:
@@ -103,15 +104,15 @@ def _check_name(day_name: str, day: date, today: date) -> None:
         raise CommandError(f"{day} is a {day:%A}, not {day_name.title()}. Check the date")
 
 
-def _read_calendar_date(text: str, today: date, *, has_seconds: bool) -> date | None:
+def _read_calendar_date(text: str, today: date, *, time_of_day: str) -> date | None:
     for form in _FORMS:
         if fields := form.fullmatch(text):
             return _to_date(text, today, **fields.groupdict())
 
-    if fields := _PRINTED_BY_HISTORY.fullmatch(text):
+    if fields := _PRINTED_BY_HISTORY.fullmatch(f"{text} {time_of_day}"):
         # Without seconds, 12-01 was typed by hand. In January, it is more likely the 12th than last year's December.
-        year = None if has_seconds else str(today.year)
-        return _to_date(text, today, year=year, **fields.groupdict())
+        year = None if fields["seconds"] else str(today.year)
+        return _to_date(text, today, year=year, month=fields["month"], day=fields["day"])
 
     if fields := _IN_EITHER_ORDER.fullmatch(text):
         month, day = sorted([fields["first"], fields["second"]], key=int)

@@ -16,11 +16,9 @@ _YEAR = re.compile(r"(?<![.,\d])\d{4}")
 _WITH_REMARK = re.compile(r"(?P<time>[^()]+?) ?\((?P<remark>.*?)\)?[.,]?")
 """The closing parenthesis is missing if the time was copied from a wrapped line."""
 _PRINTED_BY_GO = re.compile(
-    r"""
-    (?P<time> \d{4}-\d\d-\d\d [ ] \d\d:\d\d:\d\d (?:\.\d+)? [ ] [+-]\d{4} )
-    [ ] (?P<remark> [A-Z][A-Za-z]{2,4} | [+-]\d{2,4} )  # the zone's abbreviation, such as UTC or -03
-    (?: [ ] m=[+-][\d.]+ )?                             # the monotonic clock
-    """,
+    r"(?P<time> \d{4}-\d\d-\d\d [ ] \d\d:\d\d:\d\d (?:\.\d+)? [ ] [+-]\d{4} )"
+    r"[ ] (?P<remark> [A-Z][A-Za-z]{2,4} | [+-]\d{2,4} )"  # the zone's abbreviation, such as UTC or -03
+    r"(?: [ ] m=[+-][\d.]+ )?",  # the monotonic clock
     re.VERBOSE,
 )
 
