@@ -31,6 +31,45 @@ def test_alternative_spellings_of_a_value_are_normalized(name: str, clean: objec
         assert parse_settings({f"etcd:{name}": value}) == wanted
 
 
+@pytest.mark.parametrize(
+    "pasted",
+    [
+        "a@example.com; b@example.com;",
+        "a@example.com, b@example.com.",
+        "a@example.com,,b@example.com",
+        "mailto:a@example.com,MAILTO:b@example.com",
+        "[a@example.com,b@example.com]",
+        '["a@example.com", "b@example.com"]',
+        "<a@example.com>; (mailto:b@example.com)",
+        "\u201ca@example.com\u201d, \u2018b@example.com\u2019",
+        "`a@example.com` `b@example.com`",
+        ["a@example.com;", "a@example.com", "b@example.com."],
+    ],
+)
+def test_punctuation_around_an_alarms_address_is_removed(pasted):
+    assert parse_settings({"etcd:alarm_email": pasted}).alarm_emails == ("a@example.com", "b@example.com")
+
+
+@pytest.mark.parametrize(
+    "address",
+    [
+        *(f"{character}ops{character}@example.com" for character in "!#$%&'*+-/=?^_`{|}~"),
+        "On.Call@Example.COM",
+        "mailto@example.com",
+        "doe,jane@example.com",
+        "ops@[192.0.2.1]",
+        "j\u00f6rg@b\u00fccher.example",
+    ],
+)
+def test_a_valid_address_keeps_its_spelling_from_which_its_subscriptions_logical_id_is_made(address):
+    assert parse_settings({"etcd:alarm_email": f"{address},b@example.com"}).alarm_emails == (address, "b@example.com")
+
+
+@pytest.mark.parametrize("address", ["mailto:@example.com", "[@example.com", "ops@."])
+def test_an_address_is_not_refused_if_only_punctuation_would_remain_of_a_part(address):
+    assert parse_settings({"etcd:alarm_email": address}).alarm_emails == (address,)
+
+
 @pytest.mark.parametrize("five", [5, "5", 5.0])
 def test_a_number_may_come_from_the_command_line_or_from_json(five: object) -> None:
     settings = read_settings({"etcd:size": five, "etcd:log_retention_days": five, "etcd:az_count": five})
