@@ -1,8 +1,10 @@
 """The VPC, and who may talk to whom."""
 
+import re
 from typing import Any
 
 import aws_cdk as cdk
+import jmespath
 import pytest
 from aws_cdk import assertions
 
@@ -10,6 +12,7 @@ from etcd_aws_cdk.settings.model import ENDPOINTS as ALL_SERVICES
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.rules import endpoints_to_create, needed_endpoints, read_settings
 from etcd_aws_cdk.stack import EtcdClusterStack
+from lab.paths import ROOT
 from tests.infra.endpoints import ENDPOINTS_GROUP, ranges_admitted_to_endpoints
 from tests.support.templates import ENDPOINTS as WITH_ENDPOINTS
 from tests.support.templates import HTTP, make_stack, of_type, only, synthesize, text
@@ -394,3 +397,19 @@ def test_only_the_metrics_security_group_reaches_the_metrics_port_and_it_reaches
     assert [each["SourceSecurityGroupId"] for each in rules if each["FromPort"] == 2381] == [group]
     assert [each["FromPort"] for each in rules if each["SourceSecurityGroupId"] == group] == [2381]
     assert "MetricsSecurityGroupId" not in synthesize()["Outputs"]
+
+
+def test_the_manuals_query_finds_the_members_security_group_and_the_hosted_zone():
+    page = (ROOT / "docs" / "network.md").read_text(encoding="utf-8")
+    (query,) = re.findall(r'--query "(StackResourceSummaries.*)"', page)
+    resources = synthesize({"etcd:dns_zone_name": "etcd.internal"})["Resources"]
+    summaries = [
+        {"LogicalResourceId": logical_id, "PhysicalResourceId": "id", "ResourceType": resource["Type"]}
+        for logical_id, resource in resources.items()
+    ]
+
+    rows = jmespath.search(query, {"StackResourceSummaries": summaries})
+
+    by_name = {logical_id[:-8]: resources[logical_id] for logical_id, _ in rows}  # CDK appends a hash of 8 digits
+    assert by_name["AccessMembers"]["Properties"]["GroupDescription"] == "etcd members"
+    assert [resource["Type"] for resource in by_name.values()].count("AWS::Route53::HostedZone") == 1
