@@ -47,6 +47,10 @@ OWN = {"pki": "own", "controller_tls_source": "ssm:/tls/controller"}
         ),
         ({"etcd_version": "3.4.26", **SHA256}, "backup_interval_min", "3.4.27, 3.5.10 or newer"),
         ({"backup_interval_min": 0, "backup_operator_role": "ops"}, "backup_operator_role", "backup_interval_min"),
+        ({"backup_interval_min": 0, "backup_retention_days": 35}, "backup_retention_days", "backup_interval_min is 0"),
+        ({"backup_bucket": "central", "backup_retention_days": 35}, "backup_retention_days", "etcd:backup_bucket"),
+        ({"backup_retention_days": 34}, "backup_retention_days", "from 35 to 3650"),
+        ({"backup_retention_days": 3651}, "backup_retention_days", "from 35 to 3650"),
         ({"backup_interval_min": 0, "working_hours": "7-19"}, "working_hours", "backup_interval_min is 0"),
         ({"backup_interval_min": 0, "restore_lost_cluster": True}, "restore_lost_cluster", "backup_interval_min is 0"),
         (
