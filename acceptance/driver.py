@@ -20,7 +20,7 @@ from acceptance.commands import COMMAND_TIMEOUT_S, CommandFailedError
 from acceptance.group import GroupReader
 from acceptance.names import CLIENT_STACK, CLUSTER, PLAIN_CLUSTER, STACK
 from acceptance.operator_role import OperatorRole
-from acceptance.settings import NONEXISTENT_ETCD, SIZE
+from acceptance.settings import SIZE
 from acceptance.stacks import StackReader
 from acceptance.status import status_problem
 from acceptance.support_stacks import SupportStacks
@@ -52,6 +52,7 @@ class ClusterDriver:
         self._events = session.client("events")
         self._lambda = session.client("lambda")
         self._logs = session.client("logs")
+        self._s3 = session.client("s3")
         self._scheduler = session.client("scheduler")
         self._ssm = session.client("ssm")
 
@@ -67,15 +68,16 @@ class ClusterDriver:
     # -- deploying ----------------------------------------------------------------------------------------------------
 
     def _deploy(self, changes: Mapping[str, Any], *options: str) -> None:
-        """Run ``cdk deploy`` with the current settings. The changes apply only to this deployment."""
-        self._workspace.write_cdk_context({**self._settings, **changes})
+        """Run ``cdk deploy`` with the current settings, and changes for this deployment. None removes a setting."""
+        context = {**self._settings, **changes}
+        self._workspace.write_cdk_context({key: value for key, value in context.items() if value is not None})
         self._workspace.run("npx", "cdk", "deploy", "--require-approval=never", *options)
 
-    def _deploy_nonexistent_etcd(self) -> str:
+    def _deploy_and_expect_rollback(self, changes: Mapping[str, Any]) -> str:
         """Run a deployment that must fail, and return why CloudFormation rolled it back."""
         earlier_failures = self._stacks.update_failures(STACK)
         try:
-            self._deploy(NONEXISTENT_ETCD)
+            self._deploy(changes)
         except CommandFailedError:
             failures = self._stacks.update_failures(STACK)
             if failures == earlier_failures:

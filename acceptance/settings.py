@@ -19,6 +19,10 @@ FIXED_SETTINGS = {
 
 NONEXISTENT_ETCD = {"etcd:etcd_version": f"{RECOMMENDED}.99", "etcd:etcd_sha256": "0" * 64}
 
+RETENTION = "etcd:backup_retention_days"
+DEFAULT_RETENTION_DAYS = 35
+LONGER_RETENTION_DAYS = 400
+
 UNDELIVERABLE_EMAIL = {"etcd:alarm_email": "nobody@example.com"}
 """Makes the stack create its own topic. The domain is reserved for examples (RFC 2606), so nobody gets mail."""
 

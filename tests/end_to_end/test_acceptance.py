@@ -14,10 +14,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from botocore.exceptions import ClientError
 
 from acceptance.log_filter import KEY_PREFIX
 from acceptance.names import CLUSTER, STACK
 from acceptance.settings import NONEXISTENT_ETCD
+from acceptance.stacks import StackReader
 from acceptance.workspace import BUILD_FOLDER
 from etcd_aws_cluster.api.names import member_log_group
 from lab import Lab
@@ -27,6 +29,7 @@ from lab.threads import in_background
 from tests.end_to_end import session_manager
 from tests.support.aws_cli import aws_cli
 from tests.support.lab_harness import TIMEOUTS
+from tests.support.lifecycle_rules import deployed_days_by_kind
 from tests.support.log_filters import sent_from_journal
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(3000)]
@@ -72,6 +75,26 @@ def send_failed_writes(lab: Lab, has_ended: threading.Event) -> None:
                 logs.create_log_stream(**stream)
                 logs.put_log_events(**stream, logEvents=events)
                 return
+
+
+def store_lifecycle_rules(lab: Lab, has_ended: threading.Event) -> None:
+    """Stand in for CloudFormation, which in the lab gives a bucket no rules: copy them from the stack's template."""
+    stacks = StackReader(lab.client("cloudformation"))
+    while not has_ended.wait(5):
+        with suppress(ClientError):  # the stack or its bucket does not exist at the moment
+            if stacks.status(STACK) not in {"UPDATE_COMPLETE", "UPDATE_ROLLBACK_COMPLETE"}:
+                continue
+            rules = [
+                {
+                    "Status": "Enabled",
+                    "Filter": {"Prefix": kind},
+                    "NoncurrentVersionExpiration": {"NoncurrentDays": days},
+                }
+                for kind, days in deployed_days_by_kind(lab, STACK).items()
+            ]
+            lab.client("s3").put_bucket_lifecycle_configuration(
+                Bucket=stacks.outputs(STACK)["BackupBucket"], LifecycleConfiguration={"Rules": rules}
+            )
 
 
 @pytest.fixture
@@ -162,6 +185,7 @@ def test_all_steps_pass_and_nothing_is_left(lab, tmp_path):
     with (
         in_background(partial(send_boot_logs, lab)),
         in_background(partial(send_failed_writes, lab)),
+        in_background(partial(store_lifecycle_rules, lab)),
         acceptance_run(lab, stand_ins) as run,
     ):
         exit_code = run.wait()
@@ -172,5 +196,6 @@ def test_all_steps_pass_and_nothing_is_left(lab, tmp_path):
     assert "NOT TRIED" not in report
     assert "init has chosen: etcd 3." in report
     assert "3 of 3 old instances are left" in report, "the rollback removed voters"
+    assert "the bucket's rules still have 400 days" in report
     assert "CloudWatch has published the alarm to 2 topics" in report
     assert_nothing_is_left(lab)

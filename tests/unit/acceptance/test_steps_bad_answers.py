@@ -12,7 +12,9 @@ import pytest
 from acceptance.commands import CommandFailedError
 from acceptance.names import STACK
 from acceptance.report import NotTriedError
+from acceptance.settings import RETENTION
 from acceptance.steps import AcceptanceSteps
+from etcd_aws_cluster.api.snapshots import kept_days_by_kind
 
 NOW = datetime(2027, 1, 1, tzinfo=UTC)
 FAILED_REFRESH = {"Status": "Failed", "StartTime": NOW, "EndTime": NOW}
@@ -75,10 +77,68 @@ def test_a_rollback_that_replaces_a_member_fails_the_step(steps, roll_back):
 
 
 def test_a_failed_deployment_that_shrinks_the_group_fails_the_step(steps):
-    steps._deploy_nonexistent_etcd = Mock()
+    steps._deploy_and_expect_rollback = Mock()
     steps._group.describe.return_value = {"DesiredCapacity": 3}
     with pytest.raises(RuntimeError, match="from 5 to 3"):
         list(steps.resize())
+
+
+def lifecycle_configuration(retention_days):
+    rules = [
+        {"Status": "Enabled", "Filter": {"Prefix": kind}, "NoncurrentVersionExpiration": {"NoncurrentDays": days}}
+        for kind, days in kept_days_by_kind(retention_days).items()
+    ]
+    return {"Rules": [{"Status": "Enabled", "AbortIncompleteMultipartUpload": {"DaysAfterInitiation": 1}}, *rules]}
+
+
+@pytest.fixture
+def change_retention(steps, account, monkeypatch):
+    """Run the step. ``days`` has the bucket's retention after each of its three deployments."""
+    monkeypatch.setattr("acceptance.buckets._LIFECYCLE_TIMEOUT_S", -1)
+    steps._stacks = MagicMock()
+
+    def change_retention(days=(400, 400, 35), refusal=f"it lacks {RETENTION}", instances=("i-1", "i-1")):
+        account.aws.get_bucket_lifecycle_configuration.side_effect = map(lifecycle_configuration, days)
+        steps._deploy_and_expect_rollback = Mock(return_value=refusal)
+        steps._group.instance_ids.side_effect = [[instance] for instance in instances]
+        return list(steps.change_retention())
+
+    return change_retention
+
+
+def test_a_retention_that_survives_the_refused_deployment_passes(change_retention):
+    (line,) = change_retention()
+    assert "still have 400 days" in line
+
+
+@pytest.mark.parametrize(
+    ("outcome", "message"),
+    [
+        ({"days": (35, 400, 35)}, "'daily.db': 35, .* not .*'daily.db': 400"),
+        ({"days": (400, 35, 35)}, "'daily.db': 35, .* not .*'daily.db': 400"),
+        ({"days": (400, 400, 400)}, "'daily.db': 400, .* not .*'daily.db': 35"),
+        ({"refusal": "the stack has another problem"}, "expected a refusal"),
+        ({"instances": ("i-1", "i-2")}, "has replaced members"),
+    ],
+)
+def test_any_other_change_of_the_retention_fails_the_step(change_retention, outcome, message):
+    with pytest.raises((RuntimeError, TimeoutError), match=message):
+        change_retention(**outcome)
+
+
+def test_deployments_after_a_failed_change_of_the_retention_still_have_the_setting(steps, change_retention):
+    with pytest.raises(TimeoutError):
+        change_retention(days=(400, 35))
+
+    steps.protect()
+
+    assert steps._workspace.write_cdk_context.call_args.args[0][RETENTION] == 35
+
+
+def test_the_retention_of_an_existing_bucket_is_not_tried(steps, change_retention):
+    steps._settings = {"etcd:backup_bucket": "central"}
+    with pytest.raises(NotTriedError, match="etcd:backup_bucket"):
+        change_retention()
 
 
 def test_no_alarm_is_raised_while_it_could_page_the_users_recipients(steps, account):
