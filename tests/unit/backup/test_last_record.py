@@ -169,6 +169,7 @@ SIGNS_OF_AN_END = {
     "no quorum": (lambda backup: backup.kill(0, 1), "no quorum"),
     "corruption": (lambda backup: backup.corrupt(0), "different data"),
     "reused addresses": (another_cluster_at_the_same_addresses, "another cluster responds"),
+    "one reused address": (lambda backup: backup.replace_etcd({0: "other"}), "another cluster responds"),
     "restore without a fence": (lambda backup: backup.add_snapshot("replaced.db"), "replaced.db has been stored"),
     "final snapshot": (lambda backup: backup.add_snapshot("last.db"), "last.db has been stored"),
     "successor": (lambda backup: backup.add_snapshot("hourly.db", cluster_id=7), "hourly.db is from another cluster"),

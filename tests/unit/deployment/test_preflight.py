@@ -230,6 +230,14 @@ def test_a_required_copy_fails_a_deployment_but_no_rollback_and_no_deletion(step
     assert step("Delete", "DELETE_IN_PROGRESS", copy) == ("", "none")
 
 
+def test_the_step_that_copies_etcd_also_copies_the_agent(step, monkeypatch):
+    monkeypatch.setattr(preflight, "copy_agent", lambda *_: problems("No agent"))
+
+    problem, _ = step("Create", "CREATE_IN_PROGRESS", {"Archives": [], "Bucket": "archives"})
+
+    assert "No agent" in problem
+
+
 def test_the_account_check_fails_no_rollback_and_no_deletion(step):
     assert step("Update", "UPDATE_ROLLBACK_IN_PROGRESS", ACCOUNT, {"Roles": ["shop"]}, size=0) == ("", "No bank.")
     assert step("Delete", "DELETE_IN_PROGRESS", ACCOUNT) == ("", "none")
