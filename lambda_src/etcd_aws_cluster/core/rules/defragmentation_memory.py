@@ -23,12 +23,13 @@ def memory_needed(status: MemberStatus) -> int | None:
 
     etcd copies the entries in batches, one per transaction. So this estimates the size of the largest batch.
     """
-    if status.used_bytes is None:
+    metrics = status.defragmentation_metrics
+    if status.used_bytes is None or metrics is None:
         return None
 
     # The number of entries is unknown. Each key has at least one, and so does each revision since the last compaction.
-    revisions = (status.revision or 0) - status.compact_revision
-    min_entries = max(status.keys, revisions, 1)
+    revisions = (status.revision or 0) - metrics.compact_revision
+    min_entries = max(metrics.keys, revisions, 1)
     # The entries of one batch may be _SKEW times the mean size, but no batch is larger than the database.
     batch_bytes = min(status.used_bytes, _SKEW * _BATCH_ENTRIES * status.used_bytes // min_entries)
     return _BATCH_COPIES * batch_bytes  # etcd copies the batch in memory, and Go frees memory late
@@ -38,12 +39,13 @@ def memory_shortage(status: MemberStatus) -> str | None:
     """Describe the shortage if a defragmentation may not fit into memory; None if it fits or the sizes are unknown."""
     needed = memory_needed(status)
     host_bytes = status.host_memory_bytes
-    if needed is None or host_bytes is None:
+    metrics = status.defragmentation_metrics
+    if needed is None or host_bytes is None or metrics is None:
         return None
 
     system_bytes = min(_SYSTEM_BYTES, host_bytes // 4)  # reserved for the kernel and other processes
     # An idle member may use less memory than Go's heap goal, but a defragmentation makes the heap grow to that goal.
-    etcd_bytes = int(max(status.memory_bytes, status.heap_goal_bytes))
+    etcd_bytes = int(max(metrics.memory_bytes, metrics.heap_goal_bytes))
     free = max(0, host_bytes - system_bytes - etcd_bytes)
     if needed <= free or needed <= _NEGLIGIBLE_BYTES:
         return None
