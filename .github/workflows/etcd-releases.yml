@@ -1,4 +1,5 @@
 # Each week: adds etcd's new releases to the list, tests the newest ones, and proposes the list as a pull request.
+# It also looks for advisories about the functions' packages.
 # The repository's settings must allow GitHub Actions to create pull requests.
 name: etcd releases
 
@@ -11,6 +12,20 @@ permissions:
   contents: read
 
 jobs:
+  audit:
+    if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    strategy:
+      fail-fast: false
+      matrix:
+        lock: [requirements.lock, requirements-signer.lock]
+    steps:
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with:
+          persist-credentials: false
+      - run: pipx run pip-audit==2.10.1 --strict --disable-pip --requirement lambda_src/${{ matrix.lock }}
+
   # This job runs binaries that nobody has reviewed yet, so it cannot write to the repository.
   update:
     if: github.event_name != 'schedule' || vars.SCHEDULED_WORKFLOWS == 'true'

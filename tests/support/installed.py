@@ -1,4 +1,4 @@
-"""Builds the project's wheel and installs it into a separate environment, as a user without a clone would."""
+"""Builds the wheel as a release does, and installs it into a separate environment, as a user without a clone would."""
 
 import subprocess
 import tempfile
@@ -6,12 +6,13 @@ from pathlib import Path
 
 from lab.paths import CACHE, ROOT
 from lab.processes import one_at_a_time
+from tools.release import build_files
 
 
 def install(environment: Path, extra: str = "") -> Path:
     """Install the package with an extra such as ``[cdk]``, and return the folder of its programs."""
     with one_at_a_time(CACHE / "wheel.lock"), tempfile.TemporaryDirectory() as folder:
-        _uv("build", "--wheel", "--out-dir", folder)
+        build_files(Path(folder))
         (wheel,) = Path(folder).glob("*.whl")
 
         constraints = Path(folder, "constraints.txt")
