@@ -22,6 +22,13 @@ _UNIT_IN_PATH = re.compile(r"/systemd/system/([\w@.-]+\.service)")
 
 _DIRECTIVE_START = re.compile(r"^[ \t]*(?=[A-Z][a-z]\w* *=)", re.MULTILINE)
 _REQUIRED_PEERS_FILE = re.compile(r"\bEnvironmentFile *= *(/[\w./-]*etcd-peers)(?![\w.-])")
+_WRITES_PEERS_FILE = re.compile(
+    r"""(?: \b(?:touch|tee|cp|mv|ln|install)[ ] | > | \bpath["']?: ) .* \betcd-peers (?![\w.-])""", re.VERBOSE
+)
+_REQUIRED_PEERS_UNIT = re.compile(r"\bRequires *=.*?([\w.-]*peers[\w.-]*\.service)")
+_COREOS_SECTION = re.compile(r"""(?:^|[{,] *)["']?coreos["']?:""", re.MULTILINE)
+_IS_ENABLED = re.compile(r"""\benable["']?:.*\btrue\b""")
+_GUIDE = "docs/attach.md#coreos-and-other-hosts-with-docker"
 
 
 @dataclass
@@ -65,15 +72,26 @@ def start_problems(units: Mapping[str, Unit], user_data: UserData) -> Iterator[s
         if unit.command == "stop":
             yield (
                 f"gives {name} `command: stop`. Unless another unit starts etcd, new instances cannot join. Change it "
-                "to `command: start` (docs/attach.md#coreos-and-other-hosts-with-docker)"
+                f"to `command: start` ({_GUIDE})"
+            )
+        elif not _may_be_started(name, unit, user_data):
+            yield (
+                f"gives {name} no `command`. Unless the machine image starts etcd, new instances cannot join. Give it "
+                f"`command: start` in coreos.units ({_GUIDE})"
+            )
+
+        for required in sorted(set(_REQUIRED_PEERS_UNIT.findall(unit.code)) - units.keys()):
+            yield (
+                f"has Requires={required} for {name}, but does not define that unit. Unless the machine image has it, "
+                f"new instances cannot join. Remove it from that line ({_GUIDE})"
             )
 
         for path in dict.fromkeys(_REQUIRED_PEERS_FILE.findall(unit.code)):
-            if not _may_be_created(path, unit, user_data):
+            if not _may_create_peers_file(unit, user_data):
                 yield (
                     f"has EnvironmentFile={path} for {name}, but does not create that file. systemd then fails before "
                     f"it runs the agent, and new instances cannot join. Change the line to EnvironmentFile=-{path}, "
-                    "with a dash (docs/attach.md#coreos-and-other-hosts-with-docker)"
+                    f"with a dash ({_GUIDE})"
                 )
 
 
@@ -82,14 +100,24 @@ def _runs_agent_first(unit: Unit) -> bool:
     return any(directive.startswith("ExecStartPre") and AGENT.search(directive) for directive in directives)
 
 
-def _may_be_created(path: str, unit: Unit, user_data: UserData) -> bool:
-    """Whether anything outside the unit may write this file. Without the file, systemd runs no command of the unit."""
+def _may_be_started(name: str, unit: Unit, user_data: UserData) -> bool:
+    """Whether anything may start this unit. Only a cloud-config of CoreOS lists all that it starts."""
+    if unit.command or _IS_ENABLED.search(unit.code) or not _COREOS_SECTION.search(user_data.code):
+        return True
+
+    stem = re.escape(name.removesuffix(".service"))
+    started_by_other_code = rf"\b(systemctl|Requires|Wants|BindsTo)\b.*[= ]{stem}(\.service)?(?![\w.-])"
+    return bool(re.search(started_by_other_code, user_data.code))
+
+
+def _may_create_peers_file(unit: Unit, user_data: UserData) -> bool:
+    """Whether anything outside the unit may write the file. Without the file, systemd runs no command of the unit."""
     if user_data.runs_container:
         return True
 
     own_lines = {line.strip() for line in unit.code.splitlines()}
     other_lines = {line.strip() for line in user_data.code.splitlines()} - own_lines
-    return any(path in line and "EnvironmentFile" not in line for line in other_lines)
+    return any(map(_WRITES_PEERS_FILE.search, other_lines))
 
 
 def _unit_name(entry: _Entry) -> str | None:
@@ -132,4 +160,4 @@ def _yaml_entries(text: str) -> Iterator[_Entry]:
 
 def _heredoc_entries(text: str) -> Iterator[_Entry]:
     for heredoc in _HEREDOC.finditer(text):
-        yield _Entry({"path": heredoc["command"]}, heredoc[0])
+        yield _Entry({"path": heredoc["command"]}, heredoc[0])  # the command, such as cat > PATH, contains the path

@@ -15,6 +15,13 @@ from tests.support import attach_guide
 from tests.support.cloud_configs import WITH_CONTAINER, add_files, converted, remove_old_drop_in, start_etcd
 
 STOP = "etcd2.service `command: stop`"
+NO_COMMAND = "etcd2.service no `command`"
+WITHOUT_START = {
+    "write_files-stop": [STOP],
+    "write_files-no-stop": [NO_COMMAND],
+    "drop-ins-stop": [STOP],
+    "drop-ins-no-stop": [],  # it has command: start from the beginning
+}
 MISSING_FILE = "EnvironmentFile=/etc/sysconfig/etcd-peers for etcd2.service"
 OLD_DROP_IN = "[Service]\nEnvironmentFile=/etc/sysconfig/etcd-peers\n"
 AGENT_ENV, AGENT_DROP_IN = yaml.safe_load(attach_guide.COREOS_FILES)["write_files"]
@@ -24,15 +31,17 @@ def problems_of(user_data):
     """Return the part of each warning that names the unit and its mistake."""
     report = report_of(**IS_ATTACHED, DescribeLaunchTemplateVersions=launches(user_data))
     assert not report.refused
-    return re.findall(r"\S+ `command: stop`|EnvironmentFile=\S+ for [\w.-]+", "\n".join(report.recommended))
+    mistake = r"\S+ `command: stop`|\S+ no `command`|(?:EnvironmentFile|Requires)=\S+ for [\w.-]+"
+    return re.findall(mistake, "\n".join(report.recommended))
 
 
 def cloud_config(*units, files=(AGENT_ENV, AGENT_DROP_IN)):
     return "#cloud-config\n" + yaml.safe_dump({"coreos": {"units": list(units)}, "write_files": list(files)})
 
 
-def etcd_with(content, **fields):
-    return {"name": "etcd2.service", "drop-ins": [{"name": "30-peers.conf", "content": content}], **fields}
+def etcd_with(content, command="start", **fields):
+    unit = {"name": "etcd2.service", "drop-ins": [{"name": "30-peers.conf", "content": content}], **fields}
+    return unit | {"command": command} if command else unit
 
 
 def in_mime(config):
@@ -64,8 +73,25 @@ def test_only_the_forgotten_edit_of_a_cloud_config_is_reported(shape, form):
     assert problems_of(write(config)) == []
     assert problems_of(write(converted(config))) == []
     assert problems_of(write(converted(config, forget=remove_old_drop_in))) == [MISSING_FILE]
-    if not shape.endswith("no-stop"):
-        assert problems_of(write(converted(config, forget=start_etcd))) == [STOP]
+    assert problems_of(write(converted(config, forget=start_etcd))) == WITHOUT_START[shape]
+
+
+@pytest.mark.parametrize(
+    "unit",
+    [
+        etcd_with("[Service]", command=None, enable=True),
+        {"name": "fleet.service", "command": "start", "content": "Wants=docker.service etcd2.service"},
+        {"name": "boot.service", "command": "start", "content": "ExecStart=/usr/bin/systemctl start etcd2"},
+    ],
+)
+def test_a_unit_needs_no_command_if_something_else_starts_it(unit):
+    assert problems_of(cloud_config(unit)) == []
+
+
+def test_the_containers_unit_may_be_required_only_while_it_exists():
+    etcd = etcd_with("[Unit]\nRequires=docker.service etcd-peers.service\n")
+    assert problems_of(cloud_config(etcd)) == ["Requires=etcd-peers.service for etcd2.service"]
+    assert problems_of(cloud_config({"name": "etcd-peers.service"}, etcd)) == []
 
 
 def test_both_mistakes_are_reported_at_once():
@@ -81,17 +107,18 @@ def test_the_last_command_of_a_unit_counts():
     stop = {"name": "etcd2.service", "command": "stop"}
     start = {"name": "etcd2.service", "command": "start"}
     assert problems_of(cloud_config(stop, start)) == []
-    assert problems_of(cloud_config(start, stop, etcd_with("[Service]"))) == [STOP]
+    assert problems_of(cloud_config(start, stop, etcd_with("[Service]", command=None))) == [STOP]
 
 
 def test_other_units_may_be_stopped_and_may_require_the_file():
     stopped = {"name": "etcd.service", "command": "stop"}
     client = {"name": "fleet.service", "content": OLD_DROP_IN}
-    assert problems_of(cloud_config(stopped, client)) == []
+    assert problems_of(cloud_config(stopped, client, etcd_with("[Service]"))) == []
 
 
-def test_another_unit_that_loads_the_file_does_not_create_it():
-    client = {"name": "fleet.service", "content": "EnvironmentFile=-/etc/sysconfig/etcd-peers"}
+@pytest.mark.parametrize("reader", ["EnvironmentFile=-", "ConditionPathExists=", "ExecStart=docker run --env-file "])
+def test_another_unit_that_reads_the_file_does_not_create_it(reader):
+    client = {"name": "fleet.service", "content": f"{reader}/etc/sysconfig/etcd-peers"}
     assert problems_of(cloud_config(etcd_with(OLD_DROP_IN), client)) == [MISSING_FILE]
 
 
@@ -138,6 +165,7 @@ def test_the_unit_cannot_create_the_file_that_it_requires():
 def test_the_shell_lines_need_their_touch():
     script = attach_guide.PYTHON_HOST_LINES.replace("etcd.service", "etcd2.service")
     assert problems_of(script) == []
+    assert problems_of(script.replace("touch /etc/sysconfig/", "cd /etc/sysconfig && touch ")) == []
     assert problems_of(script.replace("touch ", "# touch ")) == [MISSING_FILE]
 
 

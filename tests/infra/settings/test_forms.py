@@ -39,6 +39,7 @@ def test_alternative_spellings_of_a_value_are_normalized(name: str, clean: objec
         "a@example.com,,b@example.com",
         "mailto:a@example.com,MAILTO:b@example.com",
         "[a@example.com,b@example.com]",
+        "{a@example.com} mailto:b@example.com?subject=etcd",
         '["a@example.com", "b@example.com"]',
         "<a@example.com>; (mailto:b@example.com)",
         "\u201ca@example.com\u201d, \u2018b@example.com\u2019",
