@@ -97,7 +97,9 @@ def _excluded_costs(settings: Settings) -> Iterator[str]:
         yield f"the {settings.instance_type} instances"
     if settings.model_fields_set & {"data_volume_iops", "data_volume_mib_s"}:
         yield "faster volumes"
-    if settings.has_backups:
+    if settings.backup_retention_days:
+        yield f"backups for {settings.backup_retention_days} days"
+    elif settings.has_backups:
         yield "backups (about $5)"
     if settings.continuous_backup:
         yield "continuous backup (about $4)"

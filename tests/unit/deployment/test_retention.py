@@ -55,6 +55,16 @@ def test_the_rollback_of_the_first_setting_is_accepted(stack):
     assert send(stack, "Update", UNSET, deployed=A_YEAR) == ("", "none")
 
 
+def test_a_lost_setting_is_refused_although_the_first_requests_for_the_status_fail(stack):
+    throttled = [ClientError({}, "DescribeStacks")] * 3
+    updating = {"Stacks": [{"StackStatus": "UPDATE_IN_PROGRESS"}]}
+    stack.clients["cloudformation"].describe_stacks = Mock(side_effect=[*throttled, updating])
+
+    problem, _ = send(stack, "Update", UNSET, deployed=A_YEAR)
+
+    assert "Put the setting back" in problem
+
+
 def test_a_lost_setting_is_only_a_warning_if_the_request_may_be_a_rollback(stack):
     stack.clients["cloudformation"].describe_stacks = Mock(side_effect=ClientError({}, "DescribeStacks"))
 
