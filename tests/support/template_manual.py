@@ -28,7 +28,10 @@ def documented(beginning: str, page_name: str = "template.md") -> str:
 
 
 def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) -> str:
-    """Run a command against the lab, assert that it succeeds or ``fails``, and return its output."""
+    """Run a command against the lab, assert that it succeeds or ``fails``, and return its output.
+
+    The output of a failure includes its error.
+    """
     path = os.pathsep.join([str(aws_cli()), str(PACKAGE / "bin"), "/usr/bin", "/bin"])
     environment = os.environ | aws_environment(lab.state.aws_endpoint) | {"PATH": path, "PYTHONPATH": ""}
     result = subprocess.run(
@@ -36,4 +39,4 @@ def run(lab: Lab, command: str, folder: Path = CACHE, *, fails: bool = False) ->
     )
     raise_if_crashed(result.stderr)
     assert bool(result.returncode) == fails, result.stdout + result.stderr
-    return result.stdout
+    return result.stdout + result.stderr if fails else result.stdout
