@@ -157,6 +157,8 @@ class UnfencedSnapshot:
                 f"{instance} is missing from the controller's record, and may hold writes that no backup has. "
                 "To keep them, rescue its volume before you continue."
             )
+        if unsaved.unrecorded:
+            self._say("If you have just repaired the record and etcd has a quorum, wait a minute and run this again.")
         if stopped := _stopped_voters_of_a_majority(members):
             self._say(f"The quorum may return if you start the stopped instances: {start_instances_command(stopped)}")
         if unsaved.exists:

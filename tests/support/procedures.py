@@ -107,6 +107,7 @@ class Reader:
         if self._is_ignored(command):
             return
 
+        command = re.sub(r"\bN\b", "3", command)  # the usual size
         if saved := re.search(r"snapshot save (\S+)", command):
             self.run(command.replace(saved[1], self.next_file(saved[1])))
         elif compared := re.match(r"etcdutl snapshot status (\w+\.db)", command):
