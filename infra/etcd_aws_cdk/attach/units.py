@@ -22,12 +22,11 @@ _UNIT_IN_PATH = re.compile(r"/systemd/system/([\w@.-]+\.service)")
 
 _DIRECTIVE_START = re.compile(r"^[ \t]*(?=[A-Z][a-z]\w* *=)", re.MULTILINE)
 _REQUIRED_PEERS_FILE = re.compile(r"\bEnvironmentFile *= *(/[\w./-]*etcd-peers)(?![\w.-])")
-_WRITES_PEERS_FILE = re.compile(
-    r"""(?: \b(?:touch|tee|cp|mv|ln|install)[ ] | > | \bpath["']?: ) .* \betcd-peers (?![\w.-])""", re.VERBOSE
-)
+_PEERS_FILE = re.compile(r"\betcd-peers(?![\w.-])")
+_ONLY_READS = re.compile("EnvironmentFile|Condition|Assert|--env-file")
 _REQUIRED_PEERS_UNIT = re.compile(r"\bRequires *=.*?([\w.-]*peers[\w.-]*\.service)")
 _COREOS_SECTION = re.compile(r"""(?:^|[{,] *)["']?coreos["']?:""", re.MULTILINE)
-_IS_ENABLED = re.compile(r"""\benable["']?:.*\btrue\b""")
+_STARTS_A_UNIT = re.compile(r"\b(start|restart|Requires|Wants|BindsTo)\b|--now")
 _GUIDE = "docs/attach.md#coreos-and-other-hosts-with-docker"
 
 
@@ -102,12 +101,13 @@ def _runs_agent_first(unit: Unit) -> bool:
 
 def _may_be_started(name: str, unit: Unit, user_data: UserData) -> bool:
     """Whether anything may start this unit. Only a cloud-config of CoreOS lists all that it starts."""
-    if unit.command or _IS_ENABLED.search(unit.code) or not _COREOS_SECTION.search(user_data.code):
+    # There, enable: true is not enough, because it takes effect only at the next boot.
+    if unit.command or not _COREOS_SECTION.search(user_data.code):
         return True
 
     stem = re.escape(name.removesuffix(".service"))
-    started_by_other_code = rf"\b(systemctl|Requires|Wants|BindsTo)\b.*[= ]{stem}(\.service)?(?![\w.-])"
-    return bool(re.search(started_by_other_code, user_data.code))
+    names_unit = re.compile(rf"""[= "']{stem}(\.service)?(?![\w.-])""")
+    return any(names_unit.search(line) and _STARTS_A_UNIT.search(line) for line in user_data.code.splitlines())
 
 
 def _may_create_peers_file(unit: Unit, user_data: UserData) -> bool:
@@ -117,7 +117,7 @@ def _may_create_peers_file(unit: Unit, user_data: UserData) -> bool:
 
     own_lines = {line.strip() for line in unit.code.splitlines()}
     other_lines = {line.strip() for line in user_data.code.splitlines()} - own_lines
-    return any(map(_WRITES_PEERS_FILE.search, other_lines))
+    return any(_PEERS_FILE.search(line) and not _ONLY_READS.search(line) for line in other_lines)
 
 
 def _unit_name(entry: _Entry) -> str | None:

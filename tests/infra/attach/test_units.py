@@ -79,13 +79,29 @@ def test_only_the_forgotten_edit_of_a_cloud_config_is_reported(shape, form):
 @pytest.mark.parametrize(
     "unit",
     [
-        etcd_with("[Service]", command=None, enable=True),
         {"name": "fleet.service", "command": "start", "content": "Wants=docker.service etcd2.service"},
         {"name": "boot.service", "command": "start", "content": "ExecStart=/usr/bin/systemctl start etcd2"},
+        {"name": "boot.service", "command": "start", "content": "ExecStart=systemctl enable --now 'etcd2.service'"},
     ],
 )
 def test_a_unit_needs_no_command_if_something_else_starts_it(unit):
     assert problems_of(cloud_config(unit)) == []
+
+
+@pytest.mark.parametrize(
+    "unit",
+    [
+        etcd_with("[Service]", command=None, enable=True),
+        {"name": "boot.service", "command": "start", "content": "ExecStart=/usr/bin/systemctl is-active etcd2"},
+    ],
+)
+def test_a_unit_that_is_only_enabled_or_named_is_not_started(unit):
+    assert problems_of(cloud_config(unit)) == [NO_COMMAND]
+
+
+def test_a_command_in_flow_style_counts():
+    config = cloud_config().replace("units: []", "units:\n  - {name: etcd2.service, command: start}")
+    assert problems_of(config) == []
 
 
 def test_the_containers_unit_may_be_required_only_while_it_exists():
@@ -165,6 +181,7 @@ def test_the_unit_cannot_create_the_file_that_it_requires():
 def test_the_shell_lines_need_their_touch():
     script = attach_guide.PYTHON_HOST_LINES.replace("etcd.service", "etcd2.service")
     assert problems_of(script) == []
+    assert problems_of(script.replace("touch ", "truncate --size 0 ")) == []
     assert problems_of(script.replace("touch /etc/sysconfig/", "cd /etc/sysconfig && touch ")) == []
     assert problems_of(script.replace("touch ", "# touch ")) == [MISSING_FILE]
 

@@ -68,8 +68,11 @@ def test_a_lost_setting_is_refused_although_the_first_requests_for_the_status_fa
 def test_a_lost_setting_is_only_a_warning_if_the_request_may_be_a_rollback(stack):
     stack.clients["cloudformation"].describe_stacks = Mock(side_effect=ClientError({}, "DescribeStacks"))
 
+    began = stack.clock.now()
+
     problem, warnings = send(stack, "Update", UNSET, deployed=A_YEAR)
 
+    assert stack.clock.now() > began  # the attempts are spread out
     assert not problem
     assert "etcd:backup_retention_days=365 was removed" in warnings
 
