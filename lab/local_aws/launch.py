@@ -82,6 +82,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         error_types,
         event_pages,
         exports,
+        failed_cleanups,
         failed_stacks,
         images,
         late_logs,
@@ -154,6 +155,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     shared_code.install()
     error_types.install()
     stack_updates.install()
+    failed_cleanups.install()
     failed_stacks.install()
     event_pages.install()
     exports.install()
