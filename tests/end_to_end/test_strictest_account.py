@@ -297,7 +297,9 @@ def test_the_stack_is_deleted_with_its_filled_bucket(lab, github):
         return [bucket["Name"] for bucket in s3.list_buckets()["Buckets"] if "archives" in bucket["Name"]]
 
     (bucket,) = buckets()
-    assert [stored["Key"] for stored in s3.list_objects_v2(Bucket=bucket)["Contents"]] == [f"{github.sha256}.tar.gz"]
+    keys = [stored["Key"] for stored in s3.list_objects_v2(Bucket=bucket)["Contents"]]
+    assert f"{github.sha256}.tar.gz" in keys
+    assert sorted(Path(key).suffix for key in keys) == [".gz", ".pyz"]
     lab.disable_deletion_protection()
 
     stacks.delete_stack(StackName=stack_name("trial"))
