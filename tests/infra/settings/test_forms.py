@@ -42,6 +42,8 @@ def test_alternative_spellings_of_a_value_are_normalized(name: str, clean: objec
         "{a@example.com,b@example.com}",
         "{a@example.com},{b@example.com};",
         "[{a@example.com},{b@example.com}]",
+        '["{a@example.com}", "{b@example.com}"]',
+        "<{a@example.com}>, <{b@example.com}>",
         "a@example.com mailto:b@example.com?subject=etcd",
         '["a@example.com", "b@example.com"]',
         "<a@example.com>; (mailto:b@example.com)",
