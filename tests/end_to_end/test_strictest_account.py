@@ -203,7 +203,9 @@ def assert_new_member_has_the_data(lab, old):
     lab.wait_in_service(1, SETTLE_S)
     assert lab.etcdctl.run("get", "orders", "--print-value-only").strip() == "kept"
     (instance,) = lab.instances()
-    assert re.findall("downloading (.*?)://", (lab.folder(instance) / "setup.log").read_text()) == ["s3"]
+    downloads = re.findall(r"downloading (\S+)", (lab.folder(instance) / "setup.log").read_text())
+    assert sorted(Path(url).suffix for url in downloads) == [".gz", ".pyz"]
+    assert all(re.match(r"s3://[^/]*archives", url) for url in downloads), downloads
 
 
 def test_a_member_is_replaced_without_github(lab, github):
