@@ -40,7 +40,8 @@ def steps() -> list[tuple[str, str]]:
 def as_typed(command: str) -> str:
     """Copy the restore command from the output of ``backup``, as the page tells its reader to."""
     if command.startswith("etcd-aws backup "):
-        # The printed name has whole seconds. Unlike a reader, a script can get here in the previous snapshot's second.
+        # The previous step stores a snapshot too. If both were stored in the same second, the printed name would
+        # match both. A person never types that fast, but this script can.
         return f"sleep 1; restore=$({command} 2>&1 | sed -n 's/^To restore it: //p')"
     return re.sub(r"etcd-aws restore orders \S+", "$restore", command)
 
