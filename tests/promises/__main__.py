@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from tests.promises.comparison import add
+from tests.promises.comparison import record
 
 if __name__ == "__main__":
-    add(sys.argv[1])
+    record(sys.argv[1])

@@ -1,9 +1,9 @@
-"""Compares what the releases have promised with what the current code provides.
+"""Compares what the last release has promised with what the current code provides.
 
 A promise is a word of a subject: in ``setting etcd:size: default=3``, the word is ``default=3``.
 
-``released.txt`` lists each release with the promises that it added. They are recorded at the time of the release,
-because with newer packages its sources may synthesize other templates, or fail.
+``released.txt`` has the promises of the last release. They are recorded at the time of the release, because with newer
+packages its sources may synthesize other templates, or fail.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from tests.promises.patterns import is_as_wide
 from tests.support.releases import write_sources
 
 RELEASED = Path(__file__).with_name("released.txt")
+_HEADER = "# What users of the last release rely on. After a release, run python -m tests.promises VERSION"
 Promises = dict[str, list[str]]
 """The words of each subject."""
 
@@ -34,11 +35,11 @@ _IS_COMPATIBLE = {
 """For words such as ``min=1``, whether a new value keeps the promise of the old value. Other words must not change."""
 
 
-def released() -> tuple[list[str], Promises]:
-    """Return the released versions, the oldest first, and what they promised."""
+def released() -> tuple[str, Promises]:
+    """Return the version of the last release, and what it promised."""
     promises = parse(RELEASED.read_text(encoding="utf-8"))
-    versions = promises.pop("release", [])
-    return versions, promises
+    (version,) = promises.pop("release")
+    return version, promises
 
 
 def parse(text: str) -> Promises:
@@ -63,7 +64,7 @@ def lost(promised: Promises, current: Promises) -> Promises:
 
 
 def broken(promised: Promises, current: Promises) -> Promises:
-    """Return the promises that are not kept, and the IAM actions and warnings that no release has had."""
+    """Return the promises that are not kept, and the IAM actions and warnings that the release did not have."""
     losses = {subject: words for subject, words in lost(promised, current).items() if not _may_only_shrink(subject)}
     additions = {
         subject: words
@@ -110,20 +111,16 @@ def _format_lines(promises: Promises) -> list[str]:
     return [f"{subject}: {' '.join(words)}" for subject, words in promises.items()]
 
 
-def add(version: str) -> None:
-    """Add a release to ``released.txt``, with the promises that no earlier release has made."""
+def record(version: str) -> None:
+    """Write a release's promises to ``released.txt``."""
     with tempfile.TemporaryDirectory() as folder:
         sources = Path(folder) / "sources"
         write_sources(version, sources)
-        promises = collect(sources)
-
-    _, earlier_promises = released()
-    additions = {"release": [version]} | lost(promises, earlier_promises)
+        promises = {"release": [version]} | collect(sources)
 
     wrapper = textwrap.TextWrapper(118, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False)
-    lines = [wrapper.fill(line) for line in _format_lines(additions)]
-    with RELEASED.open("a", encoding="utf-8") as file:
-        file.write("\n".join(["", *lines, ""]))
+    lines = [wrapper.fill(line) for line in _format_lines(promises)]
+    RELEASED.write_text("\n".join([_HEADER, *lines, ""]), encoding="utf-8")
 
 
 def collect(sources: Path) -> Promises:
