@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.known_releases import release
-from etcd_aws_cluster.core.facts.releases import defragmentation_warning, permissions_warning
+from etcd_aws_cluster.core.facts.releases import permissions_warning
 
 from ...errors import CommandError
 from ...release_page import ReleasePage, ReleasePageError
@@ -57,12 +57,10 @@ def choose_release(
 
 
 def describe_defects(settings: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the known defects of a new cluster's release, and how to avoid them."""
+    """Yield a known defect of a new cluster's release, and how to avoid it."""
     version = validate(settings).etcd_version
-    defects = [defect for defect in (permissions_warning(version), defragmentation_warning(version)) if defect]
-    for defect in defects:
-        yield f"Warning for etcd {version}: {defect}."
-    if defects:
+    if defect := permissions_warning(version):
+        yield f"Warning: {defect}."
         yield (
             "Pin a fixed release before the first deployment, because a later change replaces all members: "
             f"etcd-aws pin {settings['cluster_name']}"

@@ -22,7 +22,7 @@ from etcd_aws.release_page import SERVER_VARIABLE, ReleasePage
 from etcd_aws.settings_file import read_file
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from etcd_aws_cdk.settings.recommended import NEW_CLUSTER
-from etcd_aws_cluster.core.facts.releases import ENFORCES_PERMISSIONS_SINCE, SYNCS_DEFRAGMENTATION_SINCE, minor_of
+from etcd_aws_cluster.core.facts.releases import ENFORCES_PERMISSIONS_SINCE, LIMITS_READS_SINCE, minor_of
 from lab.paths import ROOT
 from lab.setup import python_path
 from tests.support.release_server import (
@@ -140,13 +140,13 @@ def test_the_program_ends_although_a_response_never_does(github, path):
 
 
 def test_a_known_defect_is_reported_with_its_remedy_before_the_deployment(init, monkeypatch):
-    monkeypatch.setitem(SYNCS_DEFRAGMENTATION_SINCE, minor_of(RECOMMENDED), 100)
+    monkeypatch.setitem(LIMITS_READS_SINCE, minor_of(RECOMMENDED), 100)
     make_clone()
 
     before_next_step = init().partition("Next:")[0]
 
     assert "The lookup of a newer one failed: http://127.0.0.1:0/" in before_next_step
-    assert f"Warning for etcd {LISTED}: A member can lose writes" in before_next_step
+    assert f"Warning: etcd {LISTED} lets a malicious user" in before_next_step
     assert f"fixed in {NEWER}." in before_next_step
     assert "To repeat the lookup: etcd-aws pin orders\n" in before_next_step
     assert "replaces all members: etcd-aws pin orders\n" in before_next_step

@@ -43,14 +43,13 @@ def test_status_advises_patching_only_if_there_is_a_reason(capsys, version, toda
     assert ("To patch etcd" in output) == is_advised
 
 
-def test_status_gives_the_age_of_etcd_and_warns_of_lost_writes_after_a_defragmentation(capsys):
+def test_status_gives_the_age_of_etcd_and_no_warning_for_the_default_release(capsys):
     report = status(formed(version="3.7.4")) | {"observed_at": NEW_YEAR}
 
     output = printed(capsys, report)
 
     (line,) = [line for line in output.splitlines()[1:] if "3.7." in line]
-    assert line.startswith("etcd 3.7.4 is 44 d old. A member can lose writes ")
-    assert "just after a defragmentation. That is fixed in 3.7.5. To patch etcd" in line
+    assert line.startswith("etcd 3.7.4 is 44 d old. 3.7.6 is newer. ")
     assert report["well"]
 
 
@@ -58,7 +57,6 @@ def test_status_does_not_call_an_unknown_release_current(capsys):
     output = printed(capsys, status(formed(version="3.7.999")))
 
     assert "3.7.999 is unknown. This version of etcd-aws knows no release after 20" in output
-    assert "defragmentation" not in output
 
 
 def test_status_warns_of_etcd_releases_that_can_corrupt_data(capsys):
