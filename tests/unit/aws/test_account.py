@@ -6,6 +6,7 @@ Also tests lambda_src/etcd_aws_cluster/aws/routes.py.
 from __future__ import annotations
 
 import functools
+import io
 import json
 from types import SimpleNamespace
 
@@ -258,3 +259,33 @@ def test_a_role_must_exist_under_the_arn_that_the_stack_uses(response, beginning
     answers["GetRole"] = response
     found = [finding.to_payload() for finding in Account(client, {}, launches_now=True).role_findings([APP])]
     assert all(finding.startswith(beginning) for finding, beginning in zip(found, beginnings, strict=True))
+
+
+AGENT = {"Bucket": "assets", "Key": "new.pyz", "ClusterKey": ""}
+UNDECRYPTABLE = {
+    "GetObject": ("AccessDenied", "User: preflight is not authorized to perform: kms:Decrypt on resource"),
+    "HeadObject": {"SSEKMSKeyId": KEY},
+}
+
+
+def test_an_agent_that_the_instances_could_not_decrypt_is_refused_with_its_key():
+    (problem,) = findings(UNDECRYPTABLE, {"Agent": AGENT})
+    assert problem.startswith("The instances could not download the agent")
+    assert KEY in problem
+
+
+def test_an_agent_passes_if_it_is_readable_or_has_the_clusters_key():
+    assert findings({"GetObject": {"Body": io.BytesIO(b"#")}}, {"Agent": AGENT}) == []
+    assert findings(UNDECRYPTABLE, {"Agent": AGENT | {"ClusterKey": KEY}}) == []
+
+
+def test_another_denial_of_the_agent_only_warns():
+    (warning,) = findings({"GetObject": ("AccessDenied", "s3:GetObject")}, {"Agent": AGENT})
+    assert warning.startswith("Warning: The agent's file could not be checked")
+
+
+@pytest.mark.parametrize(("deployed_key", "count"), [("old.pyz", 1), ("new.pyz", 0)])
+def test_an_update_checks_only_a_new_agent(deployed_key, count):
+    answers.update(UNDECRYPTABLE)
+    account = Account(client, {"Agent": AGENT}, launches_now=False, deployed={"Agent": AGENT | {"Key": deployed_key}})
+    assert len(list(account.new_agent_findings())) == count

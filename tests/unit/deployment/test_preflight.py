@@ -158,10 +158,15 @@ def step(monkeypatch):
             role_findings=lambda arns: [Finding(f"No {arn}") for arn in arns], findings=lambda: problems("No quota")
         )
         account.image_findings = list
+        account.new_agent_findings = lambda: problems("No agent") if "Agent" in properties else []
         account.added_gateway_findings = lambda count: problems(f"No {count} addresses")
         monkeypatch.setattr(preflight, "shared_session", lambda: Mock(client=lambda *_, **__: aws))
         monkeypatch.setattr(preflight, "Account", Mock(return_value=account))
-        monkeypatch.setattr(preflight, "copy_archives", lambda *_: problems("No copy"))
+        monkeypatch.setattr(
+            preflight,
+            "copy_archives",
+            lambda _s3, _, is_cancelled: problems("Cancelled" if is_cancelled() else "No copy"),
+        )
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: response.update(given))
 
         event = {"RequestType": request, "LogicalResourceId": "a", "StackId": "stack"}
@@ -191,6 +196,18 @@ def test_an_update_is_refused_for_an_added_role_and_for_new_instances_of_a_stopp
     assert "deployment. No bank. If" in problem
     problem, _ = step("Update", "UPDATE_IN_PROGRESS", ACCOUNT, {"Template": "old"}, size=0)
     assert "deployment. No quota. If" in problem
+
+
+def test_an_update_is_refused_for_an_unreadable_agent_but_no_rollback(step):
+    properties = ACCOUNT | {"Agent": {}}
+    assert "No agent" in step("Update", "UPDATE_IN_PROGRESS", properties, size=3)[0]
+    assert step("Update", "UPDATE_ROLLBACK_IN_PROGRESS", properties, size=3) == ("", "No agent.")
+
+
+@pytest.mark.parametrize(("request_type", "is_cancelled"), [("Create", True), ("Update", False)])
+def test_a_rollback_cancels_only_the_creation_of_the_copies(step, request_type, is_cancelled):
+    result = step(request_type, "UPDATE_ROLLBACK_IN_PROGRESS", {"Archives": [], "Bucket": "archives"})
+    assert ("Cancelled" in " ".join(result)) is is_cancelled
 
 
 def test_an_update_is_checked_only_for_the_nat_gateways_that_it_adds(step):
