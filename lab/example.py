@@ -29,12 +29,11 @@ def _settings(scope: Construct) -> dict[str, Any]:
 
 
 def _vpc(scope: Construct, construct_id: str, **given: Any) -> ec2.Vpc:
-    return _VPC(scope, construct_id, ip_addresses=ec2.IpAddresses.cidr(_settings(scope)["vpc_cidr"]), **given)
+    return _VPC(scope, construct_id, ip_addresses=ec2.IpAddresses.cidr(scope.node.get_context("lab:vpc_cidr")), **given)
 
 
 def _cluster(scope: Construct, construct_id: str, **given: Any) -> EtcdCluster:
-    settings = {key: value for key, value in _settings(scope).items() if key != "vpc_cidr"}
-    return EtcdCluster(scope, construct_id, **{**given, **settings})
+    return EtcdCluster(scope, construct_id, **{**given, **_settings(scope)})
 
 
 def _build_shop_function_for_this_machine() -> None:

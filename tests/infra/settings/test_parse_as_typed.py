@@ -7,6 +7,7 @@ from etcd_aws_cdk.settings.lookalikes import lookalikes
 from etcd_aws_cdk.settings.model import Settings, SettingsError
 from etcd_aws_cdk.settings.parse import parse_settings
 from etcd_aws_cdk.settings.rules import read_settings
+from tests.infra.settings.reading import refusal
 
 ROLE = "arn:aws:iam::111122223333:role/team/ops"
 UNITS = {"s": "s", "min": " minutes", "hours": "h", "days": "d", "mib": "MiB", "gib": " Gi"}
@@ -111,13 +112,25 @@ def test_a_misspelled_setting_is_neither_ignored_nor_applied(name):
         parse_settings({f"etcd:{camel}": 1})
 
 
+@pytest.mark.parametrize("key", ["auth", "clients", "kms_key", "deletion_protection", "backup_retention_days"])
+def test_a_settings_name_without_its_prefix_is_refused(key):
+    with pytest.raises(SettingsError, match=f"expected the key etcd:{key}"):
+        parse_settings({key: "x"})
+
+
+@pytest.mark.parametrize("character", ["\u200b", "\u00ad", "\ufeff", "\u202c", "\ufe0f", "\u3164", "\x07"])
+@pytest.mark.parametrize("address", ["{}ops@example.com", "a@example.com,ops@example.com{}"])
+def test_an_invisible_character_in_an_alarms_address_is_refused(address, character):
+    assert f"invisible character U+{ord(character):04X}" in refusal(alarm_email=address.format(character))
+
+
 def test_unrelated_keys_are_accepted_and_a_near_miss_is_a_warning():
     context = {"etcdEndpoint": "x", "etcdUser": "x", "etcd": {"endpoint": "x"}, "cluster": "x", "etcdClustrName": "x"}
     assert parse_settings(context) == Settings()
     assert ("etcdClustrName", "cluster_name") in [(each.key, each.setting) for each in lookalikes(context)]
 
 
-@pytest.mark.parametrize("key", ["author", "accounts", "tags", "auth", "clients", "kms_key", "vpcId", "etcd_sizes"])
+@pytest.mark.parametrize("key", ["author", "accounts", "tags", "vpcId", "etcd_sizes"])
 def test_a_key_that_may_belong_to_other_code_is_only_a_warning(key):
     assert parse_settings({key: "x"}) == Settings()
     (warning,) = lookalikes({key: "x"})
