@@ -89,10 +89,10 @@ REASONS = {
     "zones": _account(missing_types={"m7g.medium": ZONES}),
     "quota": _account({"etcd:instance_type": "t4g.small"}, vcpus=5),
     "free-plan": _account(free_plan=True),
-    "client-role": Reason({"etcd:client_roles": "misspelled"}),
+    "client-role": Reason({"etcd:auth": "manual", "etcd:client_roles": "misspelled"}),
     "ebs-key": Reason(prepare=own_default_key),
     "vpc-dns": Reason(prepare=plain_vpc),
-    "secret": Reason({"etcd:etcd_user_secret_arn": _SECRET}),
+    "secret": Reason({"etcd:auth": "manual", "etcd:etcd_user_secret_arn": _SECRET}),
 }
 
 

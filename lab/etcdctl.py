@@ -35,21 +35,23 @@ class Etcdctl:
         self._endpoints = endpoints
         self._tls = tls
 
-    def run(self, *arguments: str) -> str:
+    def run(self, *arguments: str, stdin: str | None = None) -> str:
         """Run it and return its output.
 
         Raises:
             LabError: it failed; the message has its output.
         """
-        return self._ask(self._endpoints, *arguments)
+        return self._ask(self._endpoints, *arguments, stdin=stdin)
 
-    def _ask(self, endpoints: list[str], *arguments: str) -> str:
-        done = self._start(endpoints, *arguments)
+    def _ask(self, endpoints: list[str], *arguments: str, stdin: str | None = None) -> str:
+        done = self._start(endpoints, *arguments, stdin=stdin)
         if done.returncode:
             raise LabError(f"etcdctl {' '.join(arguments)}: {done.stderr.strip() or done.stdout.strip()}")
         return done.stdout
 
-    def _start(self, endpoints: list[str], *arguments: str) -> subprocess.CompletedProcess[str]:
+    def _start(
+        self, endpoints: list[str], *arguments: str, stdin: str | None = None
+    ) -> subprocess.CompletedProcess[str]:
         environment = sealed_go({"ETCDCTL_API": "3", "PATH": os.defpath})
         command = [str(self._program), f"--endpoints={','.join(endpoints)}", *_TIMEOUT_FLAGS, *arguments]
         if self._tls is not None and any(each.startswith("https:") for each in endpoints):
@@ -58,7 +60,9 @@ class Etcdctl:
             environment |= {f"ETCDCTL_{name}": str(path) for name, path in names.items()}
         if self._tls is not None and (password := self._tls.password()):
             environment["ETCDCTL_USER"] = f"{CLIENT['user']}:{password}"
-        return subprocess.run(command, capture_output=True, text=True, env=environment, timeout=_TIMEOUT_S, check=False)
+        return subprocess.run(
+            command, input=stdin, capture_output=True, text=True, env=environment, timeout=_TIMEOUT_S, check=False
+        )
 
     def members(self) -> list[dict[str, Any]]:
         """The member list: ``ID`` (a number), ``name``, ``peerURLs``, ``clientURLs``, ``isLearner``."""

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from etcd_aws_cdk.settings.clusters import clusters_from_context
 from etcd_aws_cdk.settings.model import SettingsError
+from etcd_aws_cluster.core.facts.defaults import MANUAL_AUTH
 from lab.paths import LabError
 from tools import etcd as fetcher
 
@@ -36,7 +37,8 @@ class Etcds:
             LabError: one cannot be downloaded or built here.
         """
         with suppress(SettingsError):
-            for cluster in clusters_from_context(context):
+            # The settings may be for an earlier release, whose default for auth accepts any etcd.
+            for cluster in clusters_from_context({**context, "etcd:auth": MANUAL_AUTH}):
                 if not cluster.attach and self.find(cluster.etcd_version) is None:
                     try:
                         self.add(cluster.etcd_version, fetcher.etcd(cluster.etcd_version) / "etcd")

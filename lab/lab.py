@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from acceptance.window import open_window
-from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cluster.api.names import ACTIVE_REFRESH_STATES, stack_name
 from lab import clock, processes
 from lab.client_tls import ROLE
@@ -202,8 +201,7 @@ class Lab(FaultInjection):
         """Deploy the stack, or update it.
 
         Args:
-            context: The app's settings, such as ``{"etcd:cluster_name": "blue"}``. The etcd version defaults to the
-                recommended one.
+            context: The app's settings, such as ``{"etcd:cluster_name": "blue"}``.
             say: Receives a progress message before each step.
             example: Deploy this app from ``examples/`` instead of the project's app.
             app: Deploy this Python file instead of the project's app. It has to read the settings from the context.
@@ -240,14 +238,13 @@ class Lab(FaultInjection):
         defaults = {}
         if "etcd:vpc_id" not in context:
             defaults["etcd:vpc_cidr"] = self.state.cidr
-        if "etcd:attach" not in context and not self._etcd:
-            defaults["etcd:etcd_version"] = RECOMMENDED
         settings = {**defaults, **function_platform(), **with_lab_client(context)}
 
         Etcds(self.directory / ETCDS).fetch(settings)
         python_arguments = []
         if example:
             python_arguments = ["-m", "lab.example", example]
+            settings["lab:vpc_cidr"] = settings.pop("etcd:vpc_cidr")  # an example creates its own VPC
         elif app:
             python_arguments = [str(app)]
         return self._deployer.synth(settings, *python_arguments, cdk_cli=cdk_cli)

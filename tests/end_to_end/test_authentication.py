@@ -103,9 +103,9 @@ def test_only_its_own_role_can_read_a_secret(lab):
             secret_of(lab, user, role)
 
 
-def test_the_setting_cannot_be_removed(lab):
+def test_the_setting_cannot_become_manual(lab):
     with pytest.raises(LabError, match="etcd:auth is true"):
-        deploy(lab, SHOP, BANK, {"role": "lab-client", "user": "lab", "admin": True}, auth=None, client_roles="")
+        deploy(lab, SHOP, BANK, {"role": "lab-client", "user": "lab", "admin": True}, auth="manual", client_roles="")
     assert_isolated(lab)
 
 

@@ -1,43 +1,41 @@
-"""A cluster without the settings of ``init``, as ``cdk deploy`` alone creates it: it forms, heals, stops and restores.
-
-Then its owner enables authentication by hand, which is the only way to have users without ``etcd:auth``.
-Last, the stack has no settings again, and its owner follows the printed steps to a cluster with authentication.
-"""
+"""A cluster without the settings of ``init``, as ``cdk deploy`` or the construct alone creates it, is safe."""
 
 import json
+import os
 import re
-import shlex
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
-from etcd_aws_cdk.settings.etcd_versions import DEFAULT, RECOMMENDED, TESTED
+from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED, TESTED
 from lab import Lab
+from lab.client_tls import ROLE
 from lab.etcdctl import Etcdctl
 from lab.paths import ROOT, LabError
-from lab.setup import python_path
-from tests.support.lab_harness import SETTLE_S, LabHarness, wait_for_first_snapshot
-from tests.support.printed_steps import follow_steps
+from lab.settings import OPERATOR_ROLE
+from tests.end_to_end import session_manager
+from tests.support.aws_cli import aws_cli
+from tests.support.lab_harness import SETTLE_S, wait_for_first_snapshot
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
-DEFAULTS = {"etcd:etcd_version": DEFAULT}  # otherwise the lab would choose the recommended version
-BARE = DEFAULTS | {"etcd:client_roles": ""}  # otherwise the lab would declare its own client
-USER, PASSWORD = "root", "of-this-test"
-LOGIN = f"--user={USER}:{PASSWORD}"
+BARE = {"etcd:client_roles": ""}  # the default. Without this key, the lab would declare its own client
+CLIENTS = [
+    {"role": ROLE, "user": "shop", "write": ["/shop/"]},
+    {"role": OPERATOR_ROLE, "user": "bank", "write": ["/bank/"]},
+]
+ADMINISTRATOR = {"role": OPERATOR_ROLE, "user": "admin", "admin": True}
 
 
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory):
     with Lab(tmp_path_factory.mktemp("defaults")) as lab:
         lab.hold_backup_schedules()  # the restore test needs a write that no backup has
-        lab.deploy(BARE)
+        lab.deploy(BARE, cdk_cli=True)
         yield lab
 
 
-@pytest.fixture(scope="module", autouse=True)
+@pytest.fixture(scope="module")
 def first_notices(lab):
     """What CDK has printed before the first deployment."""
     (metadata,) = Path(lab.state.app).glob("*.metadata.json")
@@ -45,26 +43,52 @@ def first_notices(lab):
     return "\n".join(entry["data"] for entry in entries if entry["type"] == "aws:cdk:info")
 
 
-def orders(lab, *options):
-    return lab.etcdctl.run(*options, "get", "orders", "--print-value-only").strip()
+def as_shop(lab, *arguments, urls=None, stdin=""):
+    return Etcdctl(Path(lab.state.etcd), urls or lab.client_urls(), lab.tls).run(*arguments, stdin=stdin).strip()
 
 
-def wait_until_replaced(lab, instance_id):
-    lab.wait_for(lambda: instance_id not in lab.instances(), SETTLE_S, f"{instance_id} to be replaced")
-    LabHarness(lab).settle(3)
+def as_operator(lab, *arguments):
+    return Etcdctl(Path(lab.state.etcd), lab.client_urls(), lab.operator_tls).run(*arguments).strip()
 
 
-def stop_and_start(lab):
-    lab.etcd_aws("stop", "--yes")
-    assert not lab.instances()
-    lab.etcd_aws("start")
-    LabHarness(lab).settle(3)
+def declare(lab, clients, **options):
+    lab.deploy(BARE | {"etcd:clients": json.dumps(clients)}, **options)
+    lab.operator_tls.forget()
+    lab.run_now(SETTLE_S)
 
 
-def assert_needs_login(lab):
-    with pytest.raises(LabError, match=r"user name|permission|invalid auth"):
-        orders(lab)
-    assert orders(lab, LOGIN) == "right"
+def assert_three_members_with_authentication(lab):
+    lab.wait_in_service(3, SETTLE_S)
+    lab.run_now(SETTLE_S)
+    status = json.loads(lab.etcd_aws("status", "--output=json"))
+    assert [member["version"] for member in status["members"]] == [TESTED[RECOMMENDED]] * 3
+    assert status["authentication"]["enabled"]
+
+
+def assert_each_client_is_kept_to_its_prefix(lab):
+    assert as_operator(lab, "put", "/bank/pin", "1234") == "OK"
+    assert as_shop(lab, "put", "/shop/stock", "10") == "OK"
+
+    for client, prefix in ((as_shop, "/bank/"), (as_operator, "/shop/")):
+        for command in ("get", "del"):
+            with pytest.raises(LabError, match="permission denied"):
+                client(lab, command, "--prefix", prefix)
+
+
+def assert_a_failed_transaction_changes_nothing(lab):
+    """It reads a compacted revision, and then writes. Before etcd 3.7, only some members apply that write."""
+    revision = json.loads(as_operator(lab, "put", "/tick", "1", "--write-out=json"))["header"]["revision"]
+    as_operator(lab, "compaction", str(revision), "--physical")
+    transaction = f"\nget /shop/stock --rev={revision - 1}\nput /shop/stock 9\n\n\n"
+
+    with pytest.raises(LabError, match="compacted"):
+        as_shop(lab, "txn", urls=lab.client_urls()[:1], stdin=transaction)
+
+    assert [as_shop(lab, "get", "/shop/stock", "--print-value-only", urls=[url]) for url in lab.client_urls()] == [
+        "10"
+    ] * 3
+    lab.run_now(SETTLE_S)
+    assert as_shop(lab, "put", "/shop/next", "1") == "OK"
 
 
 def test_the_first_deployment_says_that_no_client_is_declared_and_what_the_stack_costs(first_notices):
@@ -73,104 +97,76 @@ def test_the_first_deployment_says_that_no_client_is_declared_and_what_the_stack
     assert f"| **Total** | **{price}** |" in (ROOT / "docs" / "cost.md").read_text("utf-8")
 
 
-def test_three_members_form_a_cluster(lab):
-    lab.wait_in_service(3, SETTLE_S)
-    lab.deploy(DEFAULTS)
-    LabHarness(lab).settle(3)
-    lab.etcdctl.run("put", "orders", "right")
+def test_three_members_form_a_cluster_with_authentication(lab):
+    assert_three_members_with_authentication(lab)
 
-    statuses = json.loads(lab.etcdctl.run("endpoint", "status", "--write-out=json"))
-    assert {each["Status"]["version"] for each in statuses} == {TESTED[DEFAULT]}
-    assert "Authentication Status: false" in lab.etcdctl.run("auth", "status")
+
+def test_declared_clients_are_kept_to_their_prefixes_without_a_new_member(lab):
+    members = lab.instances()
+
+    declare(lab, CLIENTS)
+
+    assert_each_client_is_kept_to_its_prefix(lab)
+    assert lab.instances() == members
+
+
+def test_a_failed_transaction_harms_nothing(lab):
+    declare(lab, [CLIENTS[0], ADMINISTRATOR])
+    assert_a_failed_transaction_changes_nothing(lab)
 
 
 def test_a_dead_host_is_replaced(lab):
     dead = min(lab.instances())
     lab.kill(dead)
 
-    wait_until_replaced(lab, dead)
-    assert orders(lab) == "right"
+    lab.wait_for(lambda: dead not in lab.instances(), SETTLE_S, f"{dead} to be replaced")
+    lab.wait_in_service(3, SETTLE_S)
+    assert as_shop(lab, "get", "/shop/stock", "--print-value-only") == "10"
 
 
 def test_the_data_survives_a_stop(lab):
-    stop_and_start(lab)
-    assert orders(lab) == "right"
+    lab.etcd_aws("stop", "--yes")
+    lab.etcd_aws("start")
+
+    assert as_shop(lab, "get", "/shop/stock", "--print-value-only") == "10"
 
 
 def test_a_snapshot_is_restored(lab):
     wait_for_first_snapshot(lab)  # otherwise it could be the newest snapshot, and have the wrong value
     lab.etcd_aws("backup")
-    lab.etcdctl.run("put", "orders", "wrong")
+    as_shop(lab, "put", "/shop/stock", "wrong")
 
     lab.etcd_aws("restore", "--yes")
 
-    assert orders(lab) == "right"
+    assert as_shop(lab, "get", "/shop/stock", "--print-value-only") == "10"
 
 
-def test_with_users_made_by_hand_the_controller_logs_in_and_replaces_the_leader(lab):
-    lab.etcdctl.run("user", "add", f"{USER}:{PASSWORD}")
-    lab.etcdctl.run("user", "grant-role", USER, "root")
-    credentials = json.dumps({"username": USER, "password": PASSWORD})
-    secret = lab.client("secretsmanager").create_secret(Name="etcd-user", SecretString=credentials)
-    lab.deploy(DEFAULTS | {"etcd:etcd_user_secret_arn": secret["ARN"]})
-    leader_id = lab.etcdctl.leader()
-    leader = next(each["name"] for each in lab.etcdctl.members() if each["ID"] == leader_id)
-    lab.etcdctl.run("auth", "enable")
-    assert_needs_login(lab)
+def test_the_readmes_settings_are_enough_without_init(tmp_path, monkeypatch):
+    section = (ROOT / "README.md").read_text("utf-8").partition("## Deploy it")[2]
+    lines = re.search(r"```json\n(.*?),\n```", section, re.DOTALL)[1].replace('"Admin"', f'"{OPERATOR_ROLE}"')
+    settings = {
+        key: value if isinstance(value, str) else json.dumps(value) for key, value in json.loads(f"{{{lines}}}").items()
+    }
+    with Lab(tmp_path / "lab") as lab:
+        programs = session_manager.install(tmp_path / "bin", aws_cli() / "aws")
+        monkeypatch.setenv(
+            "PATH", os.pathsep.join(map(str, (programs, Path(lab.state.etcd).parent, os.environ["PATH"])))
+        )
 
-    lab.autoscaling.terminate_instance_in_auto_scaling_group(InstanceId=leader, ShouldDecrementDesiredCapacity=False)
+        lab.deploy(BARE | settings)
 
-    wait_until_replaced(lab, leader)
-    assert_needs_login(lab)
-
-
-def test_users_made_by_hand_survive_a_stop(lab):
-    stop_and_start(lab)
-    assert_needs_login(lab)
+        assert_three_members_with_authentication(lab)
+        assert lab.etcd_aws("connect", "--", "etcdctl", "put", "/a", "1") == "OK\n"
 
 
-def test_without_those_users_the_stack_can_return_to_its_defaults(lab):
-    lab.etcdctl.run(LOGIN, "auth", "disable")
-    lab.etcdctl.run("user", "delete", USER)
-    members = lab.instances()
+def test_the_construct_is_as_safe_without_arguments(tmp_path):
+    app = Path(__file__).with_name("bare_app.py")
+    with Lab(tmp_path) as lab:
+        lab.deploy(BARE, app=app)
+        assert_three_members_with_authentication(lab)
 
-    lab.deploy(BARE)
+        declare(lab, CLIENTS, app=app)
+        assert_each_client_is_kept_to_its_prefix(lab)
 
-    assert lab.instances() == members
-
-
-def run_in_new_clone(lab, folder, command):
-    """Run an ``etcd-aws`` command as the administrator. Return its output, and the settings in cdk.json."""
-    (folder / "infra" / "etcd_aws_cdk").mkdir(parents=True)
-    (folder / "cdk.json").write_text("{}")
-    _, *arguments = shlex.split(command)
-    environment = lab.operator_environment() | {"PYTHONPATH": python_path(ROOT)}
-
-    output = subprocess.check_output(
-        [sys.executable, "-m", "etcd_aws", *arguments], cwd=folder, env=environment, stdin=subprocess.DEVNULL, text=True
-    )
-    sys.stdout.write(output)  # pytest shows it if the test fails
-    return output, json.loads((folder / "cdk.json").read_text())["context"]
-
-
-def test_the_printed_steps_lead_from_the_defaults_to_authentication_and_keep_a_key(lab, first_notices, tmp_path):
-    lab.wait_in_service(3, SETTLE_S)
-    (init,) = re.findall("`(etcd-aws init .*?)`", first_notices)
-    output, written = run_in_new_clone(lab, tmp_path, init)
-
-    def as_administrator(*arguments):
-        return Etcdctl(Path(lab.state.etcd), lab.client_urls(), lab.operator_tls).run(*arguments).strip()
-
-    for number, (command, settings) in enumerate(follow_steps(output, written)):
-        assert command == "npx cdk deploy"
-        assert settings["etcd:vpc_cidr"] == lab.state.cidr  # the lab would otherwise add it
-        # As the steps ask, the lab declares its own client beside the administrator.
-        lab.deploy({key: value if isinstance(value, str) else json.dumps(value) for key, value in settings.items()})
-        lab.wait_in_service(3, SETTLE_S)
-        if number == 0:  # until now, nobody could get a certificate
-            as_administrator("put", "on-the-way", "kept")
-
-    lab.wait_for(lambda: "Status: true" in as_administrator("auth", "status"), SETTLE_S, "authentication")
-    assert as_administrator("get", "on-the-way", "--print-value-only") == "kept"
-    statuses = json.loads(as_administrator("endpoint", "status", "--write-out=json"))
-    assert {status["Status"]["version"] for status in statuses} == {TESTED[RECOMMENDED]}
+        declare(lab, [CLIENTS[0], ADMINISTRATOR], app=app)
+        assert_a_failed_transaction_changes_nothing(lab)

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout
 
 NAME = "legacy-etcd"
 KEY = "/network/config"
-HTTP = TIMEOUTS | {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"}
+HTTP = TIMEOUTS | {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http", "etcd:auth": "manual"}
 
 
 def call_v2(method, url, path=KEY, **request):

@@ -50,7 +50,7 @@ class MachineInstance:
 
     def settings(self, **overrides: str) -> Settings:
         """Return the settings of a cluster whose etcd comes from the machine's S3. By default it has no TLS."""
-        values = {"etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **overrides}
+        values = {"etcd_version": "3.5", "etcd_url": f"s3://{ARCHIVE_KEY}", "etcd_sha256": self.sha256, **overrides}
         return read_settings(HTTP | {f"etcd:{key}": value for key, value in values.items()})
 
     def set_user_data(self, **overrides: str) -> str:

@@ -78,14 +78,14 @@ class App:
         }
 
         arguments = {name: self.constructs[name] for name in ARGUMENTS if name not in FOR_SECOND_CLUSTER}
-        cluster = EtcdCluster(self.stack, "First", session_manager=True, **arguments)
+        cluster = EtcdCluster(self.stack, "First", auth=True, session_manager=True, **arguments)
         for method in GRANTS:
             getattr(cluster, method)(self.constructs[method])
         # The placeholders of two roles may be equal, but must not count as a role that is named twice.
         cluster.grant_client(forms.role(self.source, form, "reader"), "reader", read=["/a/"], secret=True)
 
         arguments = {name: self.constructs[name] for name in (*FOR_SECOND_CLUSTER, "vpc", "ami_id")}
-        EtcdCluster(self.stack, "Second", pki="own", monitoring=False, **arguments)
+        EtcdCluster(self.stack, "Second", auth="manual", pki="own", monitoring=False, **arguments)
 
         cdk.Validations.of(self.root).add_plugins(cdk_nag.AwsSolutionsChecks(self.root))
         self.assembly = self.root.synth()
@@ -194,13 +194,22 @@ def test_the_real_account_of_a_looked_up_role_is_validated():
 
     stack = stack_after_lookup(look_up, [{"Arn": "arn:aws:iam::123456789012:role/app"}])  # the placeholder's account
     with pytest.raises(SettingsError, match="grant_client: got a role of account 123456789012"):
-        EtcdCluster(stack, "Orders").grant_client(look_up(stack))
+        EtcdCluster(stack, "Orders", auth=True).grant_client(look_up(stack))
 
 
 def test_a_pending_parameter_passes_where_a_token_does_not():
     stack = new_stack()
     value = parameter(stack)
-    EtcdCluster(stack, "Orders", vpc_id=value, host_tls_source=value, backup_bucket=value, alarm_email=value, **FLATCAR)
+    EtcdCluster(
+        stack,
+        "Orders",
+        auth=True,
+        vpc_id=value,
+        host_tls_source=value,
+        backup_bucket=value,
+        alarm_email=value,
+        **FLATCAR,
+    )
     assert "/shop/value" in json.dumps(pending_lookups(stack.node.root))
 
 
@@ -288,4 +297,4 @@ def test_the_refusal_of_a_form_names_the_argument_and_a_form_that_works(make_arg
     stack = new_stack()
     arguments = make_arguments(stack)
     with pytest.raises(SettingsError, match=f"^{message}"):
-        EtcdCluster(stack, "Orders", **arguments)
+        EtcdCluster(stack, "Orders", auth=True, **arguments)

@@ -9,7 +9,12 @@ from tests.support.templates import HTTP, HTTPS, make_stack
 
 RSA = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
 ECDSA = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
-OWN_CERTIFICATES = {"etcd:pki": "own", "etcd:host_tls_source": "ssm:/host", "etcd:controller_tls_source": "ssm:/lambda"}
+OWN_CERTIFICATES = {
+    "etcd:auth": "manual",
+    "etcd:pki": "own",
+    "etcd:host_tls_source": "ssm:/host",
+    "etcd:controller_tls_source": "ssm:/lambda",
+}
 
 
 def test_an_unlimited_log_and_only_rsa_suites_get_notices_and_no_warnings():

@@ -62,13 +62,9 @@ def test_synthesis_gives_the_age_of_the_release():
     assert re.search(r"etcd 3\.7\.4 is \d+ d old\..* knows no release after 20", notices(LISTED, "info"))
 
 
-def test_synthesis_warns_of_lost_writes_until_a_fixed_release_is_pinned():
-    with_defect = notices(LISTED, "info")
-    with_fix = notices(UNLISTED, "info")
-
-    assert "fixed in 3.7.5. To patch etcd, run `etcd-aws pin etcd`" in with_defect
-    assert "defragmentation" not in with_fix
-    assert with_defect.count("To patch etcd") == with_fix.count("To patch etcd") == 1
+@pytest.mark.parametrize("release", [LISTED, UNLISTED])
+def test_synthesis_says_once_how_to_patch(release):
+    assert notices(release, "info").count("To patch etcd, run `etcd-aws pin etcd`") == 1
 
 
 def test_the_construct_links_the_manual_because_it_may_have_no_settings_file():

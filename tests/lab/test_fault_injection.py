@@ -63,7 +63,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MemberClient]:
     directory = tmp_path_factory.mktemp("lab")
     with Lab(directory, links=True, small_disks=True, clock_steps=True) as lab:
         # http is enough: none of these faults involves TLS.
-        lab.deploy({**TIMEOUTS, "etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"})
+        lab.deploy(
+            {**TIMEOUTS, "etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http", "etcd:auth": "manual"}
+        )
         lab.wait_in_service(3, SETTLE_S)
         _disable_schedule(lab)
         yield MemberClient(lab)

@@ -31,7 +31,7 @@ VOLUMES: dict[str, dict[str, str]] = {
     "instance-store": {"etcd:data_volume": "instance-store", "etcd:instance_type": "m7gd.medium"},
 }
 SCHEMES: dict[str, dict[str, str]] = {
-    "http": {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http"},
+    "http": {"etcd:etcd_client_scheme": "http", "etcd:etcd_peer_scheme": "http", "etcd:auth": "manual"},
     "https": {},
 }
 KINDS = list(itertools.product(SYSTEMS, VOLUMES, SCHEMES))

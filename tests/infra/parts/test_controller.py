@@ -40,6 +40,7 @@ def test_the_longest_settings_fit_into_the_functions_environment() -> None:
     settings = read_settings(
         {
             "etcd:cluster_name": "c" * 63,
+            "etcd:auth": "manual",
             "etcd:dns_zone_name": f"{'d' * 63}.{'e' * 63}.internal",
             "etcd:pki": "own",
             "etcd:controller_tls_source": secret,

@@ -371,6 +371,7 @@ def test_each_endpoint_can_be_created_by_its_name() -> None:
     secret = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:root"
     wanted = {
         "etcd:dns_zone_name": "example.internal",
+        "etcd:auth": "manual",
         "etcd:etcd_user_secret_arn": secret,
         "etcd:session_manager": "true",
         "etcd:member_logs": "true",

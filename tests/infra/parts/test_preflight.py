@@ -139,7 +139,7 @@ def test_the_network_and_all_other_functions_wait_for_the_check_of_the_account(c
 def test_roles_that_the_app_does_not_create_are_checked() -> None:
     stack = cdk.Stack(cdk.App(context=UNBUNDLED), "Shop", env=SOMEWHERE)
     names = ["apps/orders", "created-below", "AWSReservedSSO_Admin_0123456789abcdef"]
-    cluster = EtcdCluster(stack, "Orders", clients=[{"role": name} for name in names])
+    cluster = EtcdCluster(stack, "Orders", auth="manual", clients=[{"role": name} for name in names])
     iam.Role(stack, "Named", role_name="created-below", assumed_by=iam.AccountRootPrincipal())
     cluster.grant_client(iam.Role(stack, "Own", assumed_by=iam.AccountRootPrincipal()))
     cluster.grant_client(iam.Role.from_role_name(stack, "Imported", "imported"))

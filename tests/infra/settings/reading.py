@@ -9,7 +9,8 @@ SECRET = "arn:aws:secretsmanager:eu-west-1:111122223333:secret:etcd"
 
 
 def settings(**values):
-    return read_settings({f"etcd:{name}": value for name, value in values.items()})
+    """Unless a test sets ``auth``, it is manual, which fits all other settings. test_defaults.py has its default."""
+    return read_settings({f"etcd:{name}": value for name, value in {"auth": "manual", **values}.items()})
 
 
 def refusal(**values):

@@ -16,7 +16,7 @@ from etcd_aws_cdk.stack import EtcdClusterStack
 from etcd_aws_cluster.api.names import stack_name
 from tests.support.templates import make_app
 
-NAMES = ["orders-1", "orders-11", "users"]
+NAMES = ["orders-1", "orders-11", "billing"]
 BAD_SIZE = "etcd:size: got 4, expected one of 1, 3, 5, 7, 9 (an even size adds no fault tolerance)"
 Template = dict[str, Any]
 
@@ -94,7 +94,7 @@ def test_keys_in_entries_have_no_prefix() -> None:
     assert line == 'etcd:clusters, entry 1 (orders): got the key etcd:size, expected it without the prefix "etcd:"'
 
 
-NO_INTERNET = {"vpc_id": "vpc-01234567", "egress": "endpoints", "etcd_url": "s3://archives/etcd.tar.gz"}
+NO_INTERNET = {"auth": True, "vpc_id": "vpc-01234567", "egress": "endpoints", "etcd_url": "s3://archives/etcd.tar.gz"}
 
 
 def test_only_one_cluster_can_create_endpoints_in_a_shared_vpc() -> None:

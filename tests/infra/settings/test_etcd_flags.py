@@ -47,7 +47,7 @@ def test_a_flag_that_the_version_lacks_is_refused_with_its_replacement(version: 
     ],
 )
 def test_a_flag_that_the_version_has_is_accepted(version: str, flags: str) -> None:
-    assert read_settings({"etcd:etcd_version": version, "etcd:etcd_flags": flags})
+    assert read_settings({"etcd:etcd_version": version, "etcd:etcd_flags": flags, "etcd:auth": "manual"})
 
 
 @pytest.mark.parametrize(
@@ -76,7 +76,7 @@ def test_repeated_feature_gates_are_merged_in_their_order_and_other_flags_keep_t
         "--log-level=warn",
     ]
 
-    settings = read_settings({"etcd:etcd_version": "3.7", "etcd:etcd_flags": flags})
+    settings = read_settings({"etcd:etcd_version": "3.7", "etcd:etcd_flags": flags, "etcd:auth": "manual"})
 
     assert settings.etcd_flag_values == {
         "feature-gates": "StopGRPCServiceOnDefrag=true,InitialCorruptCheck=true",

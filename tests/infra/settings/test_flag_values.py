@@ -17,7 +17,7 @@ from tests.infra.settings.reading import settings
             "--heartbeat-interval=500",
             "5 times the --heartbeat-interval and 50000 ms. The timeout is 1000 ms, and the interval is 500 ms",
         ),
-        ("--experimental-warning-unary-request-duration=1s", "expected nothing, because etcd 3.5 has no flag"),
+        ("--experimental-nothing=1", "expected nothing, because etcd 3.7 has no flag"),
     ],
 )
 def test_the_error_for_an_invalid_flag_names_the_flag_and_the_expected_value(flags, said):

@@ -13,7 +13,7 @@ from etcd_aws_cdk.settings.rules import read_settings
 
 @pytest.mark.parametrize("version", ["3.5.21", "3.6.0", *(TESTED[minor] for minor in LISTED_MINORS)])
 def test_known_releases_need_no_checksum(version: str) -> None:
-    assert read_settings({"etcd:etcd_version": version}).etcd_version == version
+    assert read_settings({"etcd:etcd_version": version, "etcd:auth": "manual"}).etcd_version == version
     assert set(known_sha256(version)) == {"amd64", "arm64"}
 
 

@@ -137,16 +137,20 @@ def test_going_back_from_a_single_checksum_says_that_the_file_cannot_record_it(p
     assert "pin without RELEASE will select it again" in pin(LISTED)
 
 
-@pytest.mark.parametrize(("old", "new"), [("3.7", "3.6"), ("3.5", "3.7"), (None, "3.7")])
+@pytest.mark.parametrize(("old", "new"), [("3.7", "3.6"), ("3.5", "3.7")])
 def test_a_lower_or_skipped_minor_version_is_written_with_a_warning(pin, old, new):
     write({"etcd_version": old})
 
     output = pin(new)
 
     assert read()["etcd_version"] == TESTED[new]
-    assert minor_change_obstacle(minor_of(old or "3.5"), minor_of(new)) in output
+    assert minor_change_obstacle(minor_of(old), minor_of(new)) in output
     assert "A stopped cluster is not checked" in output
-    assert ("For a new cluster, ignore this warning" in output) is (old is None)
+
+
+def test_a_first_pin_gets_no_warning(pin):
+    write({})
+    assert "Warning" not in pin("3.7")
 
 
 def test_the_next_minor_version_gets_no_warning_and_the_way_back_keeps_the_patch(github, pin):

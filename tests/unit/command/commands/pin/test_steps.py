@@ -17,7 +17,7 @@ from tests.unit.command.commands.pin.settings import LISTED, NEW, OLD, pinned, r
 @pytest.mark.parametrize(
     ("settings", "arguments", "reason"),
     [
-        ({}, [], "etcd_version is not set, which means 3.5 unless you deploy with -c. Add RELEASE"),
+        ({}, [], "etcd_version is not set. Add RELEASE"),
         ({}, [], f"the minor version that etcd-aws list shows, or {RECOMMENDED} for a new cluster"),
         ({"etcd_version": "latest"}, [], "got 'latest', expected a version of etcd. Add RELEASE"),
         (pinned(OLD), ["latest"], "RELEASE: got 'latest', expected a minor version"),
