@@ -43,9 +43,12 @@ def test_the_list_has_the_flags_of_each_version_and_no_others(version: str) -> N
     assert {flag for flag in named - known if has(etcd, flag)} == set()  # 3.7 still names two that it has no longer
 
 
+ANY_RELEASE = {"etcd:etcd_sha256": "0" * 64, "etcd:auth": "manual"}
+
+
 def is_accepted(version, flags):
     try:
-        read_settings({"etcd:etcd_version": version, "etcd:etcd_sha256": "0" * 64, "etcd:etcd_flags": flags})
+        read_settings(ANY_RELEASE | {"etcd:etcd_version": version, "etcd:etcd_flags": flags})
     except SettingsError:
         return False
     return True

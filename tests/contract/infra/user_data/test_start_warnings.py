@@ -131,7 +131,7 @@ def warnings_at_start(context, root, *, has_http_port=False):
     ports = {"etcd:etcd_client_port": client_port}
     if has_http_port:
         ports["etcd:etcd_http_port"] = http_port
-    settings = read_settings(context | ports)
+    settings = read_settings({"etcd:auth": "manual"} | context | ports)
 
     with configured_host(settings, root) as host:
         log = log_of_a_start(host, settings) + log_of_a_start(host, settings)
