@@ -111,15 +111,15 @@ def _time_range(row: HistoryRow) -> str:
     since = _short_time(row.get("since"))
     until = _short_time(row.get("until"))
     if since and until:
-        day = since[: len("12-17 ")]
+        day = since[: len("2026-12-17 ")]
         return f"{since}{_RANGE_SEPARATOR}{until.removeprefix(day)}"
     if since:
         return f"after {since}"
     if until:
-        return f"before {until}"
+        return f"until {until}"
     return "?"
 
 
 def _short_time(timestamp: str | None) -> str | None:
-    """Shorten 2026-12-17T03:00:07+00:00 to 12-17 03:00:07."""
-    return timestamp[5:19].replace("T", " ") if timestamp else None
+    """Shorten 2026-12-17T03:00:07+00:00 to 2026-12-17 03:00:07, which ``--at`` accepts."""
+    return timestamp[:19].replace("T", " ") if timestamp else None

@@ -5,6 +5,15 @@ every number has its place. It refuses anything else, and any form that has two 
 """
 
 from .formatting import between, duration, show_time, to_minute
-from .selection import describe_selection, read_selection
+from .selection import checked_name, describe_selection, is_named, read_selection
 
-__all__ = ["between", "describe_selection", "duration", "read_selection", "show_time", "to_minute"]
+__all__ = [
+    "between",
+    "checked_name",
+    "describe_selection",
+    "duration",
+    "is_named",
+    "read_selection",
+    "show_time",
+    "to_minute",
+]

@@ -38,11 +38,13 @@ def steps() -> list[tuple[str, str]]:
 
 
 def as_typed(command: str) -> str:
-    """Copy the restore command from the output of ``backup``, as the page tells its reader to."""
+    """Copy the restore command from the output of ``backup``, and answer the prompts, as the page's reader does."""
     if command.startswith("etcd-aws backup "):
         # The previous step stores a snapshot too. If both were stored in the same second, the printed name would
         # match both. A person never types that fast, but this script can.
         return f"sleep 1; restore=$({command} 2>&1 | sed -n 's/^To restore it: //p')"
+    if command.startswith("etcd-aws restore-keys "):
+        return f"printf '3\\nyes\\n' | script --quiet --return --command '{command}' /dev/null"  # needs a terminal
     return re.sub(r"etcd-aws restore orders \S+", "$restore", command)
 
 
@@ -73,7 +75,7 @@ def test_the_steps_work_and_etcdctl_prints_what_the_page_shows(tmp_path: Path) -
     pairs = [(shown, real) for (command, shown), real in zip(steps(), printed, strict=True) if " etcdctl " in command]
     assert pairs
     assert [real for _, real in pairs] == [shown for shown, _ in pairs]
-    assert any("Searched back to the beginning." in output for output in printed)
+    assert any("1 of 1 keys are back." in output for output in printed)
     assert "docs/tutorial.md" in printed[0]
     (restore_output,) = (output for output in printed if "orders is back" in output)
     assert "manual.db" in restore_output

@@ -25,7 +25,7 @@ def test_columns_are_as_wide_as_their_content():
 def test_keys_that_do_not_fit_go_below_their_row():
     assert history_table([a_row(18290, 18301, since=SINCE, until=UNTIL)], 80) == [
         "REVISION        DELETED  OVERWRITTEN  CREATED  TIME (UTC)",
-        "18290 to 18301        3           12        0  12-17 03:13:07 to 03:14:07",
+        "18290 to 18301        3           12        0  2026-12-17 03:13:07 to 03:14:07",
         "    /app/users/1, /app/users/2",
     ]
 
@@ -37,9 +37,9 @@ def test_ranges_that_do_not_fit_take_two_lines():
     ]
     assert history_table(rows, 80) == [
         "REVISION          DELETED  OVERWRITTEN  CREATED  TIME (UTC)",
-        "3569960000009           3           12        0  after 12-17 03:14:07",
+        "3569960000009           3           12        0  after 2026-12-17 03:14:07",
         "    /app/users/1, /app/users/2",
-        "3569960000001           3           12        0  12-17 03:13:07",
+        "3569960000001           3           12        0  2026-12-17 03:13:07",
         "to 3569960000008                                 to 03:14:07",
         "    /app/users/1, /app/users/2",
     ]
@@ -63,4 +63,4 @@ def test_a_key_that_exceeds_the_width_stays_whole():
 
 def test_each_row_is_one_line_in_a_pipe():
     _heading, line = history_table([a_row(10**12, 10**12 + 1, since=SINCE, until=NEXT_DAY)], None)
-    assert line.endswith("12-17 03:13:07 to 12-18 03:14:07  /app/users/1, /app/users/2")
+    assert line.endswith("2026-12-17 03:13:07 to 2026-12-18 03:14:07  /app/users/1, /app/users/2")

@@ -103,17 +103,6 @@ def test_an_empty_source_is_refused(cluster, capsys, source):
     assert cluster.generation == 1
 
 
-@pytest.mark.parametrize(("arguments", "is_reported"), [(["--at", ""], True), ([""], True), ([], False)])
-def test_an_empty_time_restores_the_newest_data_and_is_reported(cluster, backup, capsys, arguments, is_reported):
-    _, newest_data = backup
-
-    assert main(["restore", "etcd", *arguments, "--yes"], cluster.clock) == 0
-
-    assert ("The time that you gave is empty" in capsys.readouterr().out) == is_reported
-    assert cluster.generation == 2
-    assert cluster.world.data() >= newest_data
-
-
 def test_a_restore_warns_if_its_snapshot_has_brought_back_a_downgrade(cluster):
     cluster.back_up()
     read_status = cluster.status
@@ -130,3 +119,12 @@ def test_a_restore_warns_if_its_snapshot_has_brought_back_a_downgrade(cluster):
 
     assert exit_code == 0
     assert "etcdctl downgrade cancel" in output.partition("is back")[2]
+
+
+@pytest.mark.parametrize("arguments", [["--at", ""], [""], ["--at", " "]])
+@pytest.mark.usefixtures("backup")
+def test_an_empty_time_is_refused(cluster, capsys, arguments):
+    assert main(["restore", "etcd", *arguments, "--yes"], cluster.clock) == 2
+
+    assert "the time is empty" in capsys.readouterr().err
+    assert cluster.generation == 1
