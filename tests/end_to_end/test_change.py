@@ -225,7 +225,7 @@ def test_destroy_works_without_the_controller_and_leaves_only_backups_and_parame
     lab.etcdctl.run("put", "orders", "written during the pause")
     said = lab.etcd_aws("destroy", "--yes")
     assert "The data is in manual.db@" in said
-    assert f'"etcd:backup_bucket": "{bucket}"' in said
+    assert f"--from s3://{bucket} --at manual.db@" in said
     assert b"written during the pause" in lab.client("s3").get_object(Bucket=bucket, Key="manual.db")["Body"].read()
     assert not [h for h in lab.hosts() if h["powered"]]
     assert lab.client("lambda").list_functions()["Functions"] == []

@@ -15,7 +15,7 @@ from lab import Lab
 from lab.deployment import ACCOUNT
 from lab.kv import Kv
 from lab.settings import OPERATOR_ROLE
-from tests.support.guardrails import ENCRYPTION_HEADER_REQUIRED, READ_DEFAULT_ENCRYPTION, boundary_of_0_12
+from tests.support.guardrails import ENCRYPTION_HEADER_REQUIRED, READ_DEFAULT_ENCRYPTION, narrow_boundary
 from tests.support.key_policy import DOCUMENTED
 from tests.support.lab_harness import SETTINGS, SETTLE_S, next_moment, store_changes, wait_for_first_snapshot
 from tests.support.real_etcd import REQUEST_TIMEOUTS_S
@@ -41,7 +41,7 @@ def kms_key(empty_lab):
 @pytest.fixture(scope="module")
 def lab(empty_lab, kms_key):
     lab = empty_lab
-    lab.control.tell("/account", guardrail=boundary_of_0_12())
+    lab.control.tell("/account", guardrail=narrow_boundary())
     lab.hold_backup_schedules()  # the tests start each run themselves
     lab.deploy(SETTINGS | {"etcd:kms_key": kms_key, "etcd:size": "1"})  # the size does not affect uploads
     lab.wait_in_service(1, SETTLE_S)
@@ -67,7 +67,7 @@ def back_up_import_stop_and_start(lab, file):
     wait_for_first_snapshot(lab)
 
 
-def test_under_the_permissions_boundary_of_0_12_no_role_needs_a_new_action(lab, tmp_path):
+def test_no_role_reads_the_default_encryption_unless_an_upload_is_denied(lab, tmp_path):
     back_up_import_stop_and_start(lab, tmp_path / "boundary.db")
 
     calls = lab.control.permissions()
@@ -76,7 +76,7 @@ def test_under_the_permissions_boundary_of_0_12_no_role_needs_a_new_action(lab, 
 
 def test_the_backup_command_shows_the_denied_upload_if_the_boundary_prevents_the_retry(lab):
     _, denial = ENCRYPTION_HEADER_REQUIRED
-    lab.control.tell("/account", guardrail=[*boundary_of_0_12(), denial])
+    lab.control.tell("/account", guardrail=[*narrow_boundary(), denial])
 
     result = lab.try_etcd_aws("backup")
 

@@ -268,9 +268,10 @@ UNDECRYPTABLE = {
 }
 
 
-def test_an_agent_that_the_instances_could_not_decrypt_is_refused_with_its_key():
-    (problem,) = findings(UNDECRYPTABLE, {"Agent": AGENT})
-    assert problem.startswith("The instances could not download the agent")
+@pytest.mark.parametrize("error", [UNDECRYPTABLE["GetObject"], ("KMS.DisabledException", "The key is disabled.")])
+def test_an_agent_that_the_instances_could_not_decrypt_is_refused_with_its_key(error):
+    (problem,) = findings(UNDECRYPTABLE | {"GetObject": error}, {"Agent": AGENT})
+    assert problem.startswith("The instances must download the agent")
     assert KEY in problem
 
 

@@ -11,10 +11,11 @@ from typing import Any
 
 from ...core.facts.defaults import MANUAL_AUTH, changed_defaults_problem, defaults_of, protected_values
 from ...core.facts.releases import minor_of
+from .auth import UserSettings
 from .properties import Deployment
 
 _HOW_TO_SET = {
-    "etcd_version": "etcd:etcd_version to the release that the cluster runs",
+    "etcd_version": "etcd:etcd_version to the release that etcd-aws status shows",
     "auth": f"etcd:auth to true if the stack has enabled authentication, and otherwise to {MANUAL_AUTH}",
 }
 
@@ -52,10 +53,24 @@ def defaults_problems(
         yield f"The cluster is unchanged, because {problem}"
 
 
-def without_refused_auth(
-    previous: Deployment, properties: Mapping[str, Any], accepted: Mapping[str, str]
+def with_actual_auth(
+    previous: Deployment,
+    properties: Mapping[str, Any],
+    accepted: Mapping[str, str],
+    proposed: Deployment,
+    *,
+    may_return_to_default: bool,
 ) -> Deployment:
-    """Return the previous deployment, but without a default for ``auth`` that has never reached the cluster."""
+    """Return the previous deployment, corrected by the parameter of the default for ``auth``.
+
+    Args:
+        properties: The previous deployment's properties.
+        may_return_to_default: Whether the proposed deployment has the default, and may be a rollback.
+    """
+    users = previous.users
     if "auth" in defaults_of(properties) and "auth" not in accepted:
-        return replace(previous, users=previous.users._replace(auth=""))
-    return previous
+        # The default may never have reached the cluster. Nor may its users, which enabling authentication needs.
+        users = UserSettings() if proposed.users.auth == "true" else users._replace(auth="")
+    elif "auth" in accepted and may_return_to_default:  # the stack has had it all along, so nothing is enabled
+        users = users._replace(auth="true")
+    return replace(previous, users=users)
