@@ -1,4 +1,4 @@
-"""Reads the lifecycle rules of a bucket with snapshots, and empties one whose policy denies their deletion."""
+"""Reads a backup bucket's lifecycle rules and final snapshots, and empties one whose policy denies their deletion."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from acceptance.waiting import wait_until_resolved
-from etcd_aws_cluster.api.snapshots import kept_days_by_kind
+from etcd_aws_cluster.api.snapshots import FINAL, kept_days_by_kind
 
 _POLICY_TIMEOUT_S = 120
 """A bucket's configuration is eventually consistent, so S3 may enforce a deleted policy for a while."""
@@ -45,6 +45,12 @@ def _noncurrent_days_by_prefix(s3: Any, bucket: str) -> dict[str, int]:  # noqa:
             rule_filter = rule.get("Filter", rule)  # in S3's older format, the rule itself has the prefix
             days[rule_filter.get("Prefix", "")] = rule["NoncurrentVersionExpiration"]["NoncurrentDays"]
     return days
+
+
+def final_snapshots(s3: Any, bucket: str) -> set[str]:  # noqa: ANN401 - boto3's client
+    """Return the versions of the snapshots that the controller took while it blocked writes for a stop."""
+    versions = s3.list_object_versions(Bucket=bucket, Prefix=FINAL).get("Versions", ())
+    return {version["VersionId"] for version in versions}
 
 
 def empty_protected_bucket(bucket: Any) -> None:  # noqa: ANN401 - boto3's resource
