@@ -62,7 +62,7 @@ etcd-aws() {
     restore) (! as_role etcd-aws "$@" 2>&1 <<<no) | tee answer && command grep -q "Type the cluster's name" answer ;;
     backup) as_role etcd-aws "$@" ;;
     # Another page may have dropped etcd's history, and the examples' keys do not exist.
-    restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor" answer ;;
+    restore-keys) command etcd-aws "$@" 2>&1 | tee answer || command grep -qE "has been compacted|neither now nor|mistake is unknown" answer ;;
     # test_template.py, test_newcomer.py, test_etcd_2.py and test_first_deployment.py run them.
     template | connect | check-group | pin) only_parse "$@" ;;
     # Each page starts without settings. test_etcd_2.py has a group to attach.

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from base64 import b64encode
@@ -268,7 +269,9 @@ def test_history_shows_when_keys_were_deleted_after_a_compaction(etcd_aws, momen
 
 
 def test_keys_are_restored_from_the_backups(lab, etcd_aws, moment):
-    command = ("restore-keys", "etcd", "--at", moment, "--yes")
+    refusal = etcd_aws("restore-keys", "etcd", "/app/config", "--at", moment, "--yes", code=2)
+    (time_of_backup,) = re.findall(r"restore-keys etcd /app/config --at (\S+)", refusal)
+    command = ("restore-keys", "etcd", "--at", time_of_backup, "--yes")
     said = etcd_aws(*command, "/app/config", "--dry-run")
     assert "JST" in said
     assert values(lab) == {"/app/flag": "newer"}

@@ -14,6 +14,7 @@ _FROM_THEIR_TEXT = {
         "end_to_end/test_attach.py::test_a_single_member_that_is_given_back_accepts_a_new_host_and_loses_no_write"
     ),
     "migrate.md#convert-v2-keys": _V2_KEYS,
+    "migrate.md#move-to-a-new-cluster": "end_to_end/test_exact_data.py::test_a_move_loses_no_write",
     "restore.md#one-volume-is-left": f"{_NIGHTLY}an_outdated_volume_is_recognized_and_a_current_one_has_the_last_write",
     "runbook.md#a-cluster-without-backups": _ETCD_2,
     "runbook.md#a-deployment-failed-without-a-rollback": (

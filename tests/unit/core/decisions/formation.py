@@ -24,6 +24,8 @@ from tests.unit.core.decisions.views import (
     terminating,
     unknown_instance,
     up,
+    with_closed_ports,
+    with_deletion,
     with_dns_names,
 )
 
@@ -125,9 +127,19 @@ CASES = [
         "FormCluster(new: i-01 unstarted, i-02 unstarted, i-03 unstarted): INSTANCES_COMPLETE 3 of 3 are waiting",
     ),
     (
-        "without a cluster, instances can terminate",
-        no_record([*launching(1, 2), *terminating(3)]),
+        "without a cluster, an instance that runs no etcd can terminate",
+        with_closed_ports(no_record([*launching(1, 2), *terminating(3)])),
         "CompleteLifecycleAction(i-03, TERMINATING, CONTINUE): NOT_A_MEMBER i-03 in Terminating:Wait",
+    ),
+    (
+        "without a record, an instance that has just started may be a member that is booting",
+        with_closed_ports(no_record([*launching(1, 2), *terminating(3, age_s=60)])),
+        "Refuse: UNRESPONSIVE_IN_SERVICE i-03 (soon)",
+    ),
+    (
+        "without a record, the deletion of the stack releases even an instance that was launched later",
+        with_deletion(no_record(terminating(3, age_s=5), desired=0)),
+        "CompleteLifecycleAction(i-03, TERMINATING, CONTINUE): GROUP_SHUTDOWN i-03 in Terminating:Wait",
     ),
     (
         "a running cluster is adopted",

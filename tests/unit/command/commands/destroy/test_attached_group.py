@@ -1,5 +1,7 @@
 """``destroy`` asks again before it deletes lifecycle hooks that an attached group still needs."""
 
+from base64 import b64encode
+
 import pytest
 from botocore.exceptions import ReadTimeoutError
 
@@ -18,6 +20,7 @@ class AttachedStack:
     Attributes:
         refreshes: The statuses of the group's instance refreshes, or the error with which AWS responds.
         states: The lifecycle states of the group's instances. None if the group is deleted.
+        user_data: That of the group's launch template, or the error with which AWS responds.
         answers: What the operator types at each prompt.
     """
 
@@ -25,6 +28,7 @@ class AttachedStack:
         self.refreshes = ["Successful", "Cancelled", "Failed", "RollbackSuccessful", "RollbackFailed"]
         self.states = AT_REST
         self.hook_status = "CREATE_COMPLETE"
+        self.user_data = b"#!/bin/bash\nsystemctl start etcd\n"
         self.answers = []
         self.is_deleted = False
         self._capsys = capsys
@@ -47,6 +51,11 @@ class AttachedStack:
             if isinstance(self.refreshes, Exception):
                 raise self.refreshes
             return {"InstanceRefreshes": [{"Status": status} for status in self.refreshes]}
+        if operation.name == "DescribeLaunchTemplateVersions":
+            if isinstance(self.user_data, Exception):
+                raise self.user_data
+            data = {"UserData": b64encode(self.user_data).decode()}
+            return {"LaunchTemplateVersions": [{"LaunchTemplateData": data}]}
 
         stack_status = "DELETE_COMPLETE" if self.is_deleted else "CREATE_COMPLETE"
         hook = {
@@ -67,7 +76,9 @@ class AttachedStack:
         if self.states is None:
             return []
         instances = [{"InstanceId": f"i-{number}", "LifecycleState": state} for number, state in enumerate(self.states)]
-        return [{"AutoScalingGroupName": NAME, "DesiredCapacity": 3, "Instances": instances, "Tags": []}]
+        template = {"LaunchTemplateId": "lt-0123456789abcdef0", "Version": "$Latest"}
+        group = {"AutoScalingGroupName": NAME, "DesiredCapacity": 3, "LaunchTemplate": template, "Tags": []}
+        return [group | {"Instances": instances}]
 
 
 @pytest.fixture
@@ -142,4 +153,22 @@ def test_a_deletion_that_has_already_removed_the_hooks_is_finished_without_force
 
     stack.destroy("--yes")
 
+    assert stack.is_deleted
+
+
+def test_yes_alone_gives_back_no_group_whose_new_instances_run_the_agent(stack):
+    stack.user_data = b"""#!/bin/bash
+echo ExecStartPre=+/usr/bin/python3 /usr/local/lib/etcd-aws-cluster/etcd-aws-agent.pyz >> 99-agent.conf
+"""
+
+    assert "docs/attach.md#give-the-group-back" in stack.destroy("--yes")
+    assert not stack.is_deleted
+
+    stack.destroy("--yes", "--force")
+    assert stack.is_deleted
+
+
+def test_a_role_that_may_not_read_the_user_data_can_still_destroy(stack):
+    stack.user_data = DENIED
+    stack.destroy("--yes")
     assert stack.is_deleted

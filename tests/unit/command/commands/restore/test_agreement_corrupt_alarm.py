@@ -21,14 +21,16 @@ def test_a_script_needs_force_to_restore_a_snapshot_with_a_corrupt_alarm(cluster
     cluster.inspection = CORRUPT
     snapshots = list(cluster.snapshots)
 
-    output = assert_refused(cluster, f"restore etcd {source} --yes", "from before the CORRUPT alarm, or add --force")
+    output = assert_refused(
+        cluster, f"restore etcd {backup[0]} {source} --yes", "from before the CORRUPT alarm, or add --force"
+    )
 
     assert WARNING in output
     assert cluster.snapshots == snapshots
     with pytest.raises(ClientError, match="404"):
         cluster.head_object(Key="imported.db")
 
-    assert_restored(cluster, f"restore etcd {source} --yes --force", key)
+    assert_restored(cluster, f"restore etcd {backup[0]} {source} --yes --force", key)
     assert cluster.data_of(restored_snapshot(cluster).version) == backup[1]
 
 
