@@ -202,7 +202,7 @@ class FaultInjection(Observed):
 
     def start_quick_backup(self) -> None:
         """Send the backup function the event that it gets each minute; does not wait."""
-        event = json.dumps({"every_min": 1, "has_nat": False, "list": True})
+        event = json.dumps({"every_min": 1, "has_nat": False})
         self.client("lambda").invoke(
             FunctionName=backup_name(self.state.cluster), InvocationType="Event", Payload=event
         )

@@ -108,8 +108,8 @@ def _revisions(row: HistoryRow) -> str:
 
 def _time_range(row: HistoryRow) -> str:
     """Return when a change was made. Only the times of the backups before and after it are known."""
-    since = _short_time(row.get("since"))
-    until = _short_time(row.get("until"))
+    since = _short_time(row["since"])
+    until = _short_time(row["until"])
     if since and until:
         day = since[: len("2026-12-17 ")]
         return f"{since}{_RANGE_SEPARATOR}{until.removeprefix(day)}"

@@ -70,7 +70,7 @@ def at_rest(state: State) -> str:
     if restoring.phase == SAVING or (restoring.phase == REPLACING and state.desired):
         return "INV-12: a restore never ends"
 
-    # The record forgets a restore that is done when an earlier command replaces its data.
+    # The record forgets a restore that is done when a restore by resizing replaces its data.
     if restoring.request < state.truth.begun and not state.requested:
         return "INV-12: a restore has begun, and the record no longer has it"
 
@@ -168,7 +168,7 @@ def _has_unsaved_write(state: State, node: Node, saved: int) -> bool:
 def _after_late_write(before: State) -> str:
     """Judge a write that the old cluster acknowledges after the point of no return. No snapshot will have it."""
     if not before.truth.ended_by:
-        return ""  # an earlier command has ended the cluster, and promises no fence
+        return ""  # a restore by resizing has ended the cluster, and promises no fence
 
     accepts = _accepted_loss(before, before.truth.ended_by)
     if accepts == UNSAVED_DATA:
@@ -181,7 +181,7 @@ def _after_late_write(before: State) -> str:
 def _after_choice_of_data(before: State, head: Head) -> str:
     """Judge which snapshot the record names for the next cluster."""
     if head.restores and head.restores == before.truth.abandoned:
-        return "INV-12: the abandoned request of an earlier command replaces the data"
+        return "INV-12: the abandoned request to restore by resizing replaces the data"
 
     old, new = before.head.restoring, head.restoring
     is_given_up = old.phase == REPLACING and new.phase == GIVEN_UP

@@ -209,7 +209,7 @@ class Truth(NamedTuple):
     Attributes:
         formed: The last generation that has formed a cluster.
         begun: The last request that has begun.
-        abandoned: A request of an earlier command, after which the controller has seen the cluster keep running.
+        abandoned: A request to restore by resizing, after which the controller has seen the cluster keep running.
         ended_with: The ``last_kind`` of the snapshot after which a restore has retired the record.
         ended_by: The request that has done so.
     """
@@ -231,7 +231,7 @@ class Head(NamedTuple):
         resuming: The attempt after which etcd is to accept writes again; 0 if there is none.
         recovered: The attempt that has restored the cluster without an operator; 0 if there was none.
         last_formed: While this generation has not formed, the last one that had.
-        ignored: The request of an earlier command that no longer counts.
+        ignored: The request to restore by resizing that no longer counts.
         held: The attempt whose final snapshot is stored, while v2 keys keep the instances; 0 if there is none.
     """
 
@@ -287,7 +287,7 @@ class Budget(NamedTuple):
         v2: A client writes the first key of the v2 API, or deletes the last one.
         damage, copy: A member's data change on its disk; it gets a copy of the leader's database.
         request, restore: An operator runs ``etcd-aws restore``; the command of an earlier release, which resizes.
-        expire, linger: A request becomes too old to begin; one of an earlier command gets half a minute older.
+        expire, linger: A request becomes too old to begin; one to restore by resizing gets half a minute older.
     """
 
     launch: int = 2
@@ -349,7 +349,7 @@ class State(NamedTuple):
         retains: Whether the group's policy keeps an instance whose termination is abandoned.
         launches_first: Whether its policy terminates an unhealthy instance only when a replacement is in service.
         ends_slowly: Whether the group lists an instance until it has ended, and a failed host may never end.
-        requested: The number of the last request of an earlier command to restore a snapshot.
+        requested: The number of the last request to restore by resizing.
         restored: The last request whose cluster has formed, and has been written to since.
         is_paused: Whether an operator has paused the controller.
         clock: The time, as far as it matters: requests to restore have odd numbers, and attempts to save even ones.

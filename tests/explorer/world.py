@@ -104,7 +104,7 @@ def group_steps(state: State, desires: tuple[int, ...]) -> Iterator[Step]:
             clock=max(state.clock, requested + 1),
             budget=budget._replace(restore=budget.restore - 1),
         )
-        yield Step("an earlier command asks for a snapshot to be restored", -1, outdate(paid))
+        yield Step("a command asks for a restore by resizing", -1, outdate(paid))
     if budget.delete and not state.is_deleting and not state.retains:  # AWS refuses it for a group that retains
         paid = state._replace(budget=budget._replace(delete=budget.delete - 1))
         yield Step("an operator deletes the group", -1, outdate(paid._replace(is_deleting=1, desired=0)))
@@ -189,8 +189,8 @@ def time_steps(state: State) -> Iterator[Step]:
     if (
         head.state not in (NEW, EXISTING)
         and not state.is_window_over
-        and any(n.lifecycle == WAITING for n in state.nodes)
-    ):
+        and any(n.lifecycle == WAITING or (n.lifecycle == LEAVING and not head.generation) for n in state.nodes)
+    ):  # without a record, a leaving instance also waits until it is known to have booted
         yield Step("the gather window passes", -1, state._replace(is_window_over=1))
     entries = [n.entry for n in state.nodes]
     if any(e.kind in (LEARNER_UNSTARTED, LEARNER, VOTER_UNSTARTED) and not e.is_overdue for e in entries):

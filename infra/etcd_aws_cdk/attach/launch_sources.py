@@ -7,7 +7,7 @@ from typing import Any
 import boto3
 
 from .units import find_units, start_problems
-from .user_data import UnreadableUserDataError, decode_parts, decode_user_data
+from .user_data import UnreadableUserDataError, decode_parts, decode_user_data, read_file
 from .user_data_search import UserData, search_user_data
 
 
@@ -56,14 +56,15 @@ class LaunchSource:
         return self._user_data
 
     def start_problems(self) -> list[str]:
-        """Return why etcd's unit would not start with the agent. Each message continues "the user data".
+        """Return why etcd might not start with the agent. Each message continues "the user data".
 
         Raises:
             UnreadableUserDataError: The user data cannot be found or decoded.
         """
         user_data = self.read_user_data()
-        units = find_units(decode_parts(self._encoded_user_data))
-        return list(start_problems(units, user_data))
+        parts = decode_parts(self._encoded_user_data)
+        yaml_problems = [problem for part in parts if (problem := read_file(part).problem)]
+        return [*yaml_problems, *start_problems(find_units(parts), user_data)]
 
     @cached_property
     def _user_data(self) -> UserData:

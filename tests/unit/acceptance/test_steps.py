@@ -62,10 +62,21 @@ def test_version_1_of_the_aws_cli_gets_the_runs_region(run, account):
 
 def test_a_failed_cdk_destroy_fails_its_step(account):
     steps = acceptance.AcceptanceSteps(account, {})
-    steps._deploy = steps._delete_client_stack = steps._group = MagicMock()
+    steps._deploy = steps._delete_client_stack = steps._group = steps._stacks = steps._s3 = MagicMock()
     steps._workspace.run = MagicMock(side_effect=CommandFailedError("DELETE_FAILED"))
 
     with pytest.raises(CommandFailedError):
+        list(steps.destroy())
+
+
+@pytest.mark.parametrize(("held", "problem"), [([], "did not hold these instances"), (["i-1"], "stored no last.db")])
+def test_a_deletion_fails_its_step_unless_the_hook_has_held_the_members_for_a_snapshot(account, held, problem):
+    steps = acceptance.AcceptanceSteps(account, {})
+    steps._deploy = steps._delete_client_stack = steps._stacks = steps._s3 = MagicMock()
+    steps._group = MagicMock(instance_ids=lambda state="": held if state else ["i-1"])
+    steps._workspace.run = lambda *_, each_second: each_second()
+
+    with pytest.raises(RuntimeError, match=problem):
         list(steps.destroy())
 
 

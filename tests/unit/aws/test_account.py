@@ -268,7 +268,7 @@ UNDECRYPTABLE = {
 }
 
 
-@pytest.mark.parametrize("error", [UNDECRYPTABLE["GetObject"], ("KMS.DisabledException", "The key is disabled.")])
+@pytest.mark.parametrize("error", [UNDECRYPTABLE["GetObject"], ("AccessDenied", "Access Denied")])
 def test_an_agent_that_the_instances_could_not_decrypt_is_refused_with_its_key(error):
     (problem,) = findings(UNDECRYPTABLE | {"GetObject": error}, {"Agent": AGENT})
     assert problem.startswith("The instances must download the agent")
@@ -281,7 +281,7 @@ def test_an_agent_passes_if_it_is_readable_or_has_the_clusters_key():
 
 
 def test_another_denial_of_the_agent_only_warns():
-    (warning,) = findings({"GetObject": ("AccessDenied", "s3:GetObject")}, {"Agent": AGENT})
+    (warning,) = findings({"GetObject": ("AccessDenied", "s3:GetObject"), "HeadObject": ("403", "")}, {"Agent": AGENT})
     assert warning.startswith("Warning: The agent's file could not be checked")
 
 

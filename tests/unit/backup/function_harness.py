@@ -20,10 +20,10 @@ ATTEMPT = 1_700_000_000
 
 HOURLY_RUN = {"every_min": 60, "has_nat": False}
 # The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
-QUICK_RUN = {"every_min": 1, "has_nat": False, "list": True}
-STORE_CHANGES = {"changes": True, "has_nat": False, "list": True}
-VERIFY = {"prove": True, "list": True}
-MEASURE_COPY = {"copy": True, "list": True}
+QUICK_RUN = {"every_min": 1, "has_nat": False}
+STORE_CHANGES = {"changes": True, "has_nat": False}
+VERIFY = {"prove": True}
+MEASURE_COPY = {"copy": True}
 
 
 class BackupFunction(LambdaHarness):

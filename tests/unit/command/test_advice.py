@@ -8,7 +8,7 @@ import pytest
 from etcd_aws.advice import Scope, add_flags
 from etcd_aws_cluster.api.alarms import ALARMS
 from etcd_aws_cluster.api.reasons import Reason
-from tests.fakes.fake_functions import key_names, lost_keys
+from tests.fakes.fake_functions import key_names, lost_keys, restored_keys
 
 SUBCOMMANDS = {"backup", "discard", "free-space", "history", "pin", "restore", "start", "status"}
 SCOPE = Scope(SUBCOMMANDS, "orders", profile="my work", region="eu-west-1", aws_cli_region="eu-west-1")
@@ -122,7 +122,7 @@ def test_keys_are_printed_verbatim(cluster):
 
 
 def test_the_free_space_that_restore_keys_advises_has_the_operators_flags(cluster):
-    stop = {"written": 0, "changed": key_names([]), "next": "", "is_almost_full": True, "problem": "almost full"}
+    stop = restored_keys(is_almost_full=True, problem="almost full")
     cluster.functions.respond("bring_back", stop)
 
     _, output = cluster.run("restore-keys etcd /app/ --prefix --before 5 --yes --profile staging --region eu-west-3")

@@ -552,11 +552,10 @@ def test_a_member_that_sends_its_metrics_is_not_called_overloaded(capsys, fail):
     assert "may be overloaded" not in printed(capsys, status(world))
 
 
-@pytest.mark.parametrize(("etcd_version", "changes"), [("2.3.8", {}), ("3.5.29", {"stack_version": "0.16.0"})])
-def test_the_status_advises_a_pause_where_the_controller_keeps_no_member(capsys, etcd_version, changes):
-    world, _ = overloaded_follower(version=etcd_version)
+def test_the_status_advises_a_pause_where_the_controller_keeps_no_member(capsys):
+    world, _ = overloaded_follower(version="2.3.8")
 
-    text = printed(capsys, status(world) | changes)
+    text = printed(capsys, status(world))
 
     assert "The controller replaces it unless you pause" in text
     assert KEPT not in text

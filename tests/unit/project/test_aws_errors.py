@@ -17,8 +17,6 @@ SHIPPED = ("bootstrap_agent", "etcd_aws", "infra", "lambda_src")
 HELPER = "lambda_src/etcd_aws_cluster/aws/errors.py"
 OF_ETCD = {"lambda_src/etcd_aws_cluster/history/keys.py"}
 """These compare etcd's messages, which tests/contract checks with real etcd."""
-OF_EARLIER_RELEASES = {"etcd_aws/commands/history.py"}
-"""These recognize Python's message for an argument that an earlier function does not have."""
 _READS_CODE = re.compile(r"\['Code'\]|\.get\('Code'\)|error_code\(\w+\)")
 _READS_ERROR = re.compile(rf"{_READS_CODE.pattern}| in str\(error\)")
 
@@ -67,8 +65,7 @@ def test_each_expected_error_has_a_source_and_each_source_is_needed():
     expected = {
         (name, error)
         for name, text in texts.items()
-        if name not in OF_ETCD | OF_EARLIER_RELEASES
-        and re.search(r'expect\(|\.exceptions\.|"Code"|error_code|str\(error\)', text)
+        if name not in OF_ETCD and re.search(r'expect\(|\.exceptions\.|"Code"|error_code|str\(error\)', text)
         for error in expected_errors(text)
     }
     listed = {(name, error) for name, errors in SOURCES.items() for error in errors}

@@ -21,7 +21,7 @@ class Stall(NamedTuple):
         return is_recent and generation == self.generation and committed_index <= self.committed_index
 
     def to_numbers(self) -> Mapping[str, float]:
-        """Return the entries for ``last-run``. Release 0.6.0 discards that document if it holds more than numbers."""
+        """Return the entries for ``last-run``."""
         return dict(zip(_KEYS, self, strict=True))
 
     @classmethod

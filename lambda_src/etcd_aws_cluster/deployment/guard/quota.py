@@ -20,7 +20,7 @@ def quota_problems(
     """Yield the reason to refuse a new quota. Nothing is read unless the quota may be lower.
 
     Args:
-        proposed_mib: The new quota. None for a template of 0.3.0 or earlier, which does not include it.
+        proposed_mib: The new quota. None if the properties lack it.
         deployed_mib: The current quota, or None for the same reason.
         members: Returns the status of each voter. There are none unless the record shows an existing cluster.
         saved_bytes: Returns the size of the snapshot with which a stopped cluster starts; 0 if it is not stopped.

@@ -12,7 +12,8 @@ KEYS = ["/app/users/1", "/app/users/2"]
 
 
 def a_row(first, last, keys=KEYS, **times):
-    return {"first": first, "last": last, "deleted": 3, "overwritten": 12, "created": 0, "examples": keys, **times}
+    counts = {"deleted": 3, "overwritten": 12, "created": 0}
+    return {"first": first, "last": last, **counts, "examples": keys, "since": None, "until": None} | times
 
 
 def test_columns_are_as_wide_as_their_content():

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import DataHash
-from etcd_aws_cluster.core.stored.record import MAX_BYTES
 from tests.support.operations import with_compared_data
 from tests.world import formed
 
@@ -26,14 +25,13 @@ def test_members_compare_their_data_once_and_not_in_each_run() -> None:
     assert len(asked) == len(world.voters())
 
 
-def test_a_record_that_has_no_room_for_the_comparison_is_not_written_in_each_run() -> None:
+def test_a_record_that_has_no_room_for_the_comparison_is_not_written_in_each_run(monkeypatch) -> None:
     world = formed(7)
     record = world.store.record
     assert record
     record = replace(record, matching_lineages={}, starts={})
-    fill = "x" * ((MAX_BYTES - len(record.to_json()) - 20) // (2 * len(record.members)))  # written twice for each
-    members = tuple(replace(m, incarnation=m.incarnation + fill) for m in record.members)
-    world.store.write(replace(record, members=members))
+    monkeypatch.setattr("etcd_aws_cluster.core.stored.record.MAX_BYTES", len(record.to_json()) + 20)
+    world.store.write(record)
     world.live(minutes=6)
     settled = world.store.record
     assert settled

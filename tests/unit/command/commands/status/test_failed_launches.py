@@ -1,9 +1,8 @@
 """The status's advice while AWS cannot launch instances."""
 
-from tests.support.statuses import printed, status
+from tests.support.statuses import GROUP, printed, status
 from tests.world import formed
 
-GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
 REFRESH = {"status": "InProgress", "percent": 0, "since": None, "reason": ""}
 

@@ -4,10 +4,9 @@ import pytest
 
 from etcd_aws_cluster.api.symptoms import Fault
 from etcd_aws_cluster.status.function import add_alarms
-from tests.support.statuses import printed, status
+from tests.support.statuses import GROUP, printed, status
 from tests.world import World, formed
 
-GROUP = {"suspended": [], "protected": [], "is_deleting": False, "launch_error": "", "refresh": None}
 NO_CAPACITY = GROUP | {"launch_error": "No capacity."}
 REPAIR = "Get its etcd running again, or fix what keeps the controller from replacing it"
 FIX_LAUNCHES = "Fix what keeps the controller from replacing the voter"

@@ -1,0 +1,33 @@
+"""The line that runs an older command fits the way in which this one was installed."""
+
+import json
+import re
+from types import SimpleNamespace
+
+import pytest
+
+from etcd_aws.messages.old_stack import how_to_operate_old_stack
+from tests.support.releases import commits
+
+PIPX = "pipx run --spec git+{}@COMMIT etcd-aws status 'my cluster'"
+
+
+@pytest.mark.parametrize(
+    ("origin", "end_of_line"),
+    [
+        ({"url": "https://example.com/a.git", "vcs_info": {"vcs": "git"}}, PIPX.format("https://example.com/a.git")),
+        ({"url": "file:///clone", "dir_info": {}}, PIPX.format("file:///clone")),
+        ({"url": "file:///a.whl", "archive_info": {}}, PIPX.format("ADDRESS")),
+        ({}, PIPX.format("ADDRESS")),
+        ({"url": "file:///clone", "dir_info": {"editable": True}}, "etcd-aws-0.19.0/bin/etcd-aws status 'my cluster'"),
+    ],
+    ids=["from git", "from a folder", "from a wheel", "from an index", "in a clone"],
+)
+def test_one_line_runs_the_same_arguments(monkeypatch, origin, end_of_line):
+    distribution = SimpleNamespace(read_text=lambda _: json.dumps(origin))
+    monkeypatch.setattr("importlib.metadata.distribution", lambda _: distribution)
+
+    _, line = how_to_operate_old_stack(["status", "my cluster"]).splitlines()
+
+    assert f"@{commits()['0.19.0']}" in line
+    assert re.sub("@[0-9a-f]+", "@COMMIT", line).endswith(end_of_line)
