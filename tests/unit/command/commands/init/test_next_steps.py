@@ -44,7 +44,7 @@ def test_a_setting_that_the_construct_refuses_beside_a_vpc_is_named(setting):
     settings = {"cluster_name": "orders", setting: "any"}
     route = Route(in_clone=False, profile=None, region=None, in_other_app=True)
 
-    assert f"argument vpc, delete {setting} from the file" in "".join(next_steps(settings, settings, None, route))
+    assert f"argument vpc, delete {setting} from the file" in "".join(next_steps(settings, None, route))
 
 
 def test_an_app_that_keeps_only_its_release_in_the_file_keeps_that_file():
