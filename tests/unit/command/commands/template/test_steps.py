@@ -187,3 +187,26 @@ def test_a_denied_bucket_is_refused_before_anything_is_uploaded(template):
     assert exit_code == 2
     assert "expected a bucket that you may list" in output.err
     assert not account.keys
+
+
+def test_code_that_the_bucket_has_is_neither_built_nor_uploaded(template, monkeypatch):
+    uploaded, new = (f"etcd-aws-cluster/{digit * 64}.zip" for digit in "01")
+    account = Account(has_stack=True)
+    built = []
+
+    def respond(model, request):
+        return {"Contents": [{"Key": uploaded}]} if model.name == "ListObjectsV2" else account.respond(model, request)
+
+    def build_missing_folders(_settings_file, _place, _lookups, folder):
+        files = {key: folder / f"asset.{Path(key).stem}" for key in (uploaded, new)}
+        for key, path in files.items():
+            if not path.exists():
+                path.mkdir()
+                built.append(key)
+        return SimpleNamespace(template=NEW_TEMPLATE, files=files, warnings=[])
+
+    monkeypatch.setattr(sys.modules["etcd_aws.commands.template.synth"], "synthesize", build_missing_folders)
+
+    assert template(FakeSession(respond))[0] == 0
+    assert built == [new]
+    assert account.keys & {uploaded, new} == {new}
