@@ -6,7 +6,9 @@ import re
 
 import pytest
 
+from etcd_aws import cost
 from etcd_aws.__main__ import main
+from etcd_aws_cdk.settings.rules import read_settings
 from lab.paths import ROOT
 
 
@@ -17,3 +19,29 @@ def test_a_trial_costs_what_the_manual_says(options, row, capsys, monkeypatch, t
 
     (dollars,) = re.findall(r"About \$(\d+) a month", capsys.readouterr().out)
     assert f"{row} | ${dollars} |" in (ROOT / "docs" / "cost.md").read_text("utf-8")
+
+
+def estimate(**settings):
+    return cost.estimate(read_settings({f"etcd:{name}": value for name, value in settings.items()}))
+
+
+def total(**settings):
+    return int(re.match(r"About \$(\d+) a month", estimate(**settings))[1])
+
+
+def test_larger_instances_raise_the_total():
+    assert total(instance_type="m7g.large") - total() == pytest.approx(3 * 730 * 0.0408, abs=1)
+
+
+def test_faster_volumes_raise_the_total():
+    volume = {"data_volume": "ebs", "data_volume_gib": 32}
+    faster = total(**volume, data_volume_iops=16_000, data_volume_mib_s=1000)
+
+    assert faster - total(**volume) == pytest.approx(3 * (65 + 35), abs=1)
+
+
+def test_there_is_no_total_if_the_price_of_the_instances_is_unknown():
+    sentence = estimate(instance_type="r8g.4xlarge")
+
+    assert "the price of r8g.4xlarge is unknown" in sentence
+    assert "$" not in sentence
