@@ -114,7 +114,7 @@ def test_a_deleted_prefix_comes_back_with_the_first_offered_command(lab, termina
         first_step, *_ = commands_of("restore.md", "Recover deleted or overwritten keys")
         candidates = terminal.run(f"! {first_step}")
         (command,) = re.findall(r"^etcd-aws restore-keys .*", candidates, re.MULTILINE)
-        assert "Stored a snapshot with the restored keys." in terminal.run(f"{command} --yes")
+        assert "Stored the snapshot." in terminal.run(f"{command} --yes")
 
     assert values(lab, "/app/") == client.acknowledged
 

@@ -46,3 +46,13 @@ def test_a_snapshot_can_be_added_unless_it_would_overwrite_another(keys, unversi
 @pytest.mark.parametrize("bucket", [None, Mock(list_keys=Mock(side_effect=AwsError("denied")))], ids=["none", "denied"])
 def test_no_snapshot_is_known_to_be_addable_without_a_bucket_that_can_be_listed(bucket):
     assert not BackupIndex(bucket, None).can_add_snapshot()
+
+
+@pytest.mark.parametrize(("selection", "revision"), [({}, 10), ({"scope": {"after": 1}}, 30)])
+def test_a_search_that_must_miss_no_change_starts_at_a_snapshot_that_began_after_the_time(selection, revision):
+    during = OURS | {"revision": "10", "complete-until": "100"}
+    s3 = s3_with(("hourly.db", 2, during), ("hourly.db", 3, OURS | {"revision": "30"}))
+    index = BackupIndex(SnapshotBucket(s3, "bucket", Owner(OWNER)), None)
+    present = Position(cluster=OURS["cluster-id"], revision=99, time=600)
+
+    assert index.start_of_search({"until": 110, **selection}, present).revision == revision
