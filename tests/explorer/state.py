@@ -286,7 +286,7 @@ class Budget(NamedTuple):
         fail: The backup function fails.
         v2: A client writes the first key of the v2 API, or deletes the last one.
         damage, copy: A member's data change on its disk; it gets a copy of the leader's database.
-        request, restore: An operator runs ``etcd-aws restore``; the command of an earlier release, which resizes.
+        request, restore: An operator runs ``etcd-aws restore``; a command restores by resizing.
         expire, linger: A request becomes too old to begin; one to restore by resizing gets half a minute older.
     """
 

@@ -26,6 +26,8 @@ SETTINGS = marked(MayBeConstruct)
 ARGUMENTS = {name: marker.interface for name, marker in SETTINGS.items()}
 ARGUMENTS |= {"vpc": "IVpc", "vpc_subnets": "SubnetSelection"}
 GRANTS = [name for name in dir(EtcdCluster) if name.startswith("grant_")]
+ROLE_ONLY_GRANTS = ("grant_connect", "grant_status")
+"""These methods change only the role's policy."""
 
 FOR_SECOND_CLUSTER = ("backup_bucket", "controller_tls_source", "host_tls_source", "etcd_user_secret_arn")
 """These arguments replace the bucket, the signer and the users to which the roles get access."""
@@ -40,6 +42,7 @@ USED_BY = {
     "grant_client": "AWS::Lambda::Permission",
     "grant_connect": "AWS::IAM::Policy",
     "grant_read_backups": "AWS::S3::BucketPolicy",
+    "grant_status": "AWS::IAM::Policy",
     "host_tls_source": LAUNCH_TEMPLATE,
     "kms_key": "AWS::Logs::LogGroup",
     "volume_kms_key": LAUNCH_TEMPLATE,
@@ -103,7 +106,7 @@ class App:
 
     def uses(self, name):
         """Return whether the value of an argument, or the role of a method, has reached its resources."""
-        stack = self.source if name == "grant_connect" else self.stack  # that method changes only the role's policy
+        stack = self.source if name in ROLE_ONLY_GRANTS else self.stack
         resources = properties_of(self.templates[stack.stack_name], USED_BY[name])
         return flatten(stack.resolve(self._value(name))) in flatten(resources)
 
@@ -117,7 +120,7 @@ class App:
             return construct.subnets[0].subnet_id if construct.subnets else forms.SUBNET_ID
         if name in SETTINGS:
             return getattr(construct, SETTINGS[name].attribute)
-        attribute = {"vpc": "vpc_id", "grant_connect": "role_name"}.get(name, "role_arn")
+        attribute = {"vpc": "vpc_id", **dict.fromkeys(ROLE_ONLY_GRANTS, "role_name")}.get(name, "role_arn")
         return getattr(construct, attribute)
 
 

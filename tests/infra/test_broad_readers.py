@@ -1,14 +1,12 @@
 """What docs/security.md says of roles that may read much of the account, with and without its two Deny policies."""
 
-import json
-import re
-
 import pytest
 
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import signer_name, stack_name
 from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 from tests.infra.protected import PAGE
+from tests.support.manual_policies import policy_in
 from tests.support.templates import HTTPS, of_type, properties_of, synthesize
 
 GET_SECRET = "secretsmanager:GetSecretValue"
@@ -23,11 +21,6 @@ SETTINGS = HTTPS | {"etcd:cluster_name": "orders", "etcd:etcd_version": "3.7", "
 
 def allow(*actions):
     return {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": list(actions), "Resource": "*"}]}
-
-
-def policy_in(heading):
-    section = PAGE.partition(f"# {heading}\n")[2]
-    return json.loads(re.search(r"```json\n(.*?)```", section, re.DOTALL)[1])
 
 
 def without_conditions(policy):

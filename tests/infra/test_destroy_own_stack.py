@@ -67,6 +67,7 @@ class Stack:
         self.describe_root = Mock()
         self.body = ""
         self.resources = {}
+        self.groups = []
         self.output_before_questions = []
         self._capsys = capsys
         monkeypatch.setattr("boto3.session.Session", lambda **_: FakeSession(self._respond))
@@ -92,6 +93,8 @@ class Stack:
 
     def _respond(self, operation, request):
         assert NESTED_NAME not in request.get("StackName", ""), "nested stacks are not searched"
+        if request.get("StackName") == "etcd-aws-cluster-orders":
+            raise aws_error("ValidationError", 400, "Stack does not exist")
         if request.get("StackName") == ROOT_ID:
             return {"Stacks": [self.describe_root()]}
         if operation.name == "DeleteStack":
@@ -103,7 +106,8 @@ class Stack:
             "GetTemplate": {"TemplateBody": self.body},
             "ListStackResources": {"StackResourceSummaries": [summary(*item) for item in self.resources.items()]},
             "ListImports": {"Imports": ["Web"]},
-            "DescribeAutoScalingGroups": {"AutoScalingGroups": []},
+            "DescribeAutoScalingGroups": {"AutoScalingGroups": self.groups},
+            "DescribeParameters": {"Parameters": [{"Name": "/etcd-aws-cluster/orders/record"}]},
             "GetCallerIdentity": {"Account": "111122223333"},
         }
         return responses[operation.name]
@@ -112,6 +116,20 @@ class Stack:
 @pytest.fixture
 def shop(monkeypatch, capsys):
     return Stack(monkeypatch, capsys)
+
+
+@pytest.mark.parametrize(("template", "is_named"), [("nested", True), ("parent", False)])
+def test_without_the_flag_the_error_names_the_stack_that_has_the_cluster(shop, templates, capsys, template, is_named):
+    shop.deploy(templates[template])
+    stack_id = "arn:aws:cloudformation:eu-west-1:111122223333:stack/Shop/1"
+    shop.groups = [
+        {"AutoScalingGroupName": "orders", "Tags": [{"Key": "aws:cloudformation:stack-id", "Value": stack_id}]}
+    ]
+
+    assert main(["destroy", "orders", "--yes"], FakeClock()) != 0
+
+    assert ("etcd-aws destroy orders --stack Shop" in capsys.readouterr().err) is is_named
+    assert not shop.is_deleted
 
 
 @FORMATS

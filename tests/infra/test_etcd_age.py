@@ -2,11 +2,14 @@
 
 import json
 import re
+from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import aws_cdk as cdk
 import pytest
 
 from etcd_aws_cdk import EtcdCluster
+from etcd_aws_cdk.settings.known_releases import release_dates
 from etcd_aws_cdk.settings.recommended import as_context
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.controller import wiring
@@ -62,9 +65,12 @@ def test_synthesis_gives_the_age_of_the_release():
     assert re.search(r"etcd 3\.7\.4 is \d+ d old\..* knows no release after 20", notices(LISTED, "info"))
 
 
-@pytest.mark.parametrize("release", [LISTED, UNLISTED])
-def test_synthesis_says_once_how_to_patch(release):
-    assert notices(release, "info").count("To patch etcd, run `etcd-aws pin etcd`") == 1
+@pytest.mark.parametrize(("release", "days", "count"), [(LISTED, 1, 1), (UNLISTED, 1, 0), (UNLISTED, 60, 1)])
+def test_synthesis_says_how_to_patch_only_if_there_may_be_a_newer_release(release, days, count, monkeypatch):
+    today = datetime.combine(max(release_dates().values()), datetime.min.time(), UTC) + timedelta(days=days)
+    monkeypatch.setattr("etcd_aws_cdk.checks.datetime", Mock(now=lambda _zone: today))
+
+    assert notices(release, "info").count("To patch etcd, run `etcd-aws pin etcd`") == count
 
 
 def test_the_construct_links_the_manual_because_it_may_have_no_settings_file():

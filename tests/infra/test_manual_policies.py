@@ -1,6 +1,5 @@
 """The manual's policy for the S3 endpoint and its Deny policy, compared with the template."""
 
-import json
 import re
 from collections import defaultdict
 from fnmatch import fnmatchcase
@@ -11,8 +10,9 @@ from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import stack_name
 from lab.paths import ROOT
 from tests.infra.permissions import ACCOUNT, REGION, Policies
-from tests.infra.protected import PAGE, PROTECTED
+from tests.infra.protected import PROTECTED
 from tests.support.grants import grants_of
+from tests.support.manual_policies import policy_in
 from tests.support.templates import ENDPOINTS, of_type, only, synthesize
 
 FLATCAR = {
@@ -92,7 +92,7 @@ def generated_name(stack, logical_id):
 
 @pytest.mark.parametrize("cluster", ["etcd", "x" * 63], ids=["short name", "longest name"])
 def test_the_deny_policy_covers_each_function_that_is_not_open_on_purpose(cluster):
-    statements = json.loads(PAGE.partition("```json")[2].partition("```")[0])["Statement"]
+    statements = policy_in("Keep other people out")["Statement"]
     (denial,) = (statement for statement in statements if statement["Action"] == "lambda:InvokeFunction")
 
     handlers_by_verdict = defaultdict(set)

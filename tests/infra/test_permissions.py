@@ -5,13 +5,12 @@ Also tests infra/etcd_aws_cdk/parts/repair.py.
 
 from __future__ import annotations
 
-import json
 import re
 
 from etcd_aws_cluster.api.clients import FUNCTIONS_USER, user_secret_name
-from lab.paths import ROOT
 from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 from tests.support.grants import grants_of
+from tests.support.manual_policies import policy_in
 from tests.support.templates import HTTPS, of_type, synthesize, text
 
 CONTROLLER, GUARD, HOSTS, SIGNER, DNS = "Controller", "Guard", "Members", "Certificates", "Dns"
@@ -194,8 +193,7 @@ def test_the_agents_url_is_in_the_bucket_that_hosts_may_read() -> None:
 
 
 def test_the_policy_in_the_documentation_keeps_others_away_from_members_and_record() -> None:
-    page = (ROOT / "docs" / "security.md").read_text(encoding="utf-8")
-    denied = json.loads(page.partition("```json")[2].partition("```")[0])["Statement"]
+    denied = policy_in("Keep other people out")["Statement"]
     document = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "*", "Resource": "*"}, *denied]}
     policy = {"PolicyDocument": document, "Roles": [{"Ref": "Developers"}]}
     policies = Policies(

@@ -1,10 +1,16 @@
 """What the status function knows and may read. tests/infra/test_permissions.py checks that it can change nothing."""
 
+from aws_cdk import Stack, assertions
+from aws_cdk import aws_iam as iam
+
+from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.runtime.settings import FunctionSettings
 from tests.infra.parts.declared_clients import SHOP, template_of
 from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
-from tests.support.templates import HTTPS, function, synthesize, text
+from tests.infra.protected import KEY
+from tests.support.manual_policies import policy_in
+from tests.support.templates import HTTPS, function, properties_of, synthesize, text
 
 
 def test_the_status_function_can_read_the_declared_clients():
@@ -26,3 +32,52 @@ def test_the_status_function_knows_the_endpoint_and_plans_with_the_policy_of_the
 
     assert read(Handler.STATUS).endpoint == "https://etcd.etcd.internal:2379"
     assert read(Handler.STATUS).policy == read(Handler.CONTROLLER).policy
+
+
+def granted_status(stack, **settings):
+    """Return the template's policies, and the statements that ``grant_status`` gives to the role Colleague."""
+    cluster = EtcdCluster(stack, "orders", member_logs=True, **settings)
+    cluster.grant_status(iam.Role(stack, "Colleague", assumed_by=iam.AccountRootPrincipal()))
+    template = assertions.Template.from_stack(stack).to_json()
+    (policy,) = (policy for name, policy in properties_of(template, "AWS::IAM::Policy").items() if "Colleague" in name)
+    policies = Policies(template)
+    return policies, policies.resolved(policy["PolicyDocument"]["Statement"])
+
+
+def test_grant_status_gives_the_policy_of_the_manual(stack):
+    policies, statements = granted_status(stack)
+    (controller_log,) = policies.arns("AWS::Logs::LogGroup", "ordersController")
+
+    expected = policy_in("Let a colleague look")["Statement"]
+    invoke, read_log, _ = expected
+    invoke["Resource"] = invoke["Resource"].replace("eu-west-1:111122223333", f"{REGION}:{ACCOUNT}")
+    read_log["Resource"] = controller_log
+    assert sorted(statements, key=lambda entry: str(entry["Action"])) == sorted(
+        expected, key=lambda entry: str(entry["Action"])
+    )
+
+
+def test_grant_status_allows_the_key_only_for_logs(stack):
+    policies, _ = granted_status(stack, kms_key=KEY)
+    calls = [
+        IamCall(
+            "Colleague", "kms:Decrypt", KEY, service == "logs", {"kms:ViaService": f"{service}.{REGION}.amazonaws.com"}
+        )
+        for service in ("logs", "s3", "secretsmanager")
+    ]
+    assert policies.mismatches(calls) == []
+
+
+def test_a_role_in_another_stack_gets_the_controllers_log_without_a_reference(stack):
+    people = Stack(stack.node.root, "People")
+    EtcdCluster(stack, "orders").grant_status(iam.Role(people, "Colleague", assumed_by=iam.AccountRootPrincipal()))
+    log_groups = properties_of(assertions.Template.from_stack(stack).to_json(), "AWS::Logs::LogGroup")
+
+    # These are the names that the resource provider of AWS::Logs::LogGroup generates.
+    arn = f"arn:aws:logs:{REGION}:{ACCOUNT}:log-group:{stack.stack_name}-{{}}-Ab3dEf6hIj9l:*"
+    calls = [
+        IamCall("Colleague", "logs:FilterLogEvents", arn.format(name), allowed=name.startswith("ordersController"))
+        for name in log_groups
+    ]
+    assert Policies(assertions.Template.from_stack(people).to_json()).mismatches(calls) == []
+    assert people.dependencies == []
