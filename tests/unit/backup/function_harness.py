@@ -19,7 +19,6 @@ ATTEMPT = 1_700_000_000
 """The time at which the controller has requested a final snapshot."""
 
 HOURLY_RUN = {"every_min": 60, "has_nat": False}
-# The stack adds "list" to these events, so that the function of an earlier release only lists the snapshots.
 QUICK_RUN = {"every_min": 1, "has_nat": False}
 STORE_CHANGES = {"changes": True, "has_nat": False}
 VERIFY = {"prove": True}

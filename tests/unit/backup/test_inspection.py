@@ -28,7 +28,7 @@ def test_a_corrupt_snapshot_is_refused(backup):
 
 def with_3000_writes(backup, *, key_count):
     """Store a snapshot, and limit the memory so that its entries fit only if most of them are overwrites."""
-    backup.context.memory_limit_in_mb = "301"  # leaves 1 MiB for the entries
+    backup.context.memory_limit_in_mb = "334"  # without the margin, this leaves 0.6 MiB for the entries
     writes = [f"key{number % key_count}" for number in range(3000)]
     return backup.add_snapshot("daily.db", snapshot_file(writes))
 

@@ -47,10 +47,9 @@ def test_each_function_of_a_stack_that_manages_users_gets_a_root_certificate(req
     [
         ("shop", WITH_USERS),
         ("backups", {"client_roles": FUNCTIONS}),
-        # During an upgrade or a rollback, this code can run with the settings of 0.3.0, which list clients too.
         ("shop", {"client_roles": FUNCTIONS | {"shop": ""}}),
     ],
-    ids=["a client", "no managed users", "settings of 0.3.0"],
+    ids=["a client", "no managed users", "a client among the functions"],
 )
 def test_no_other_caller_gets_a_root_certificate(request_root, role, settings):
     with pytest.raises(RefusedError, match="may not have a certificate for the etcd user root"):

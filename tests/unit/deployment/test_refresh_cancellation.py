@@ -1,9 +1,5 @@
 """The custom resource that cancels an attached group's instance refresh when the stack is deleted."""
 
-import json
-import os
-import subprocess
-import sys
 from unittest.mock import Mock
 
 import pytest
@@ -11,7 +7,6 @@ from botocore.exceptions import ReadTimeoutError
 
 from etcd_aws_cluster.deployment import refresh_cancellation, rehearsal
 from tests.fakes.fake_session import FakeSession, aws_error
-from tests.support import releases
 
 PROPERTIES = {"ServiceToken": "arn", "AttachedGroup": "legacy"}
 CANCELLATION = ("CancelInstanceRefresh", {"AutoScalingGroupName": "legacy"})
@@ -83,32 +78,3 @@ ERRORS = {
 def test_a_failing_call_never_fails_the_deletion(send, slept, error):
     assert CANCELLATION in send("Delete", [error] * 100)
     assert sum(slept) < 120
-
-
-EARLIER_HANDLER = """
-import json, sys
-from unittest.mock import patch
-
-from etcd_aws_cluster.deployment import rehearsal
-
-with patch("etcd_aws_cluster.aws.custom_resource.respond") as respond, patch("boto3.session.Session") as session:
-    rehearsal.handle(json.loads(sys.argv[1]), None)
-print(json.dumps([rehearsal.__file__, respond.call_args.kwargs["problem"], session.call_count]))
-"""
-
-
-def test_after_a_rollback_the_earlier_release_deletes_the_resource_and_cancels_nothing(tmp_path):
-    """CloudFormation first restores the function's code, and then deletes the resources that the upgrade has added."""
-    releases.check_out("0.16.0", tmp_path / "release")
-
-    result = subprocess.run(
-        [sys.executable, "-c", EARLIER_HANDLER, json.dumps(request("Delete"))],
-        env=os.environ | {"PYTHONPATH": str(tmp_path / "release" / "lambda_src")},
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-
-    handler_file, problem, session_count = json.loads(result.stdout.splitlines()[-1])
-    assert handler_file.startswith(str(tmp_path))
-    assert (problem, session_count) == ("", 0)

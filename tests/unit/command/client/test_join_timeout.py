@@ -31,7 +31,7 @@ OUTAGES = {
     "unconfirmed": {"service": "unknown", "failure_tolerance": -2},
     "stalled": {"service": "stalled"},
     "forming": FORMING | {"start_began_at": minutes_ago(14)},
-    "forming in an old stack": FORMING,
+    "forming since an unknown time": FORMING,
     "restored": RESTORED | {"size": 3},
 }
 
