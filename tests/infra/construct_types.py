@@ -5,9 +5,10 @@ mypy reports an ignored error that does not occur, so each ignored error is an a
 
 from typing import assert_type
 
-from aws_cdk import Stack
-from aws_cdk.aws_ec2 import IVpc, SecurityGroup
+from aws_cdk import Duration, Size, Stack
+from aws_cdk.aws_ec2 import InstanceType, IVpc, SecurityGroup
 from aws_cdk.aws_iam import IRole
+from aws_cdk.aws_logs import RetentionDays
 from aws_cdk.aws_secretsmanager import ISecret
 
 from etcd_aws_cdk import ETCDCluster, EtcdCluster  # type: ignore[attr-defined]  # noqa: F401 - a misspelled name
@@ -24,6 +25,18 @@ def dictionaries_and_lists_are_accepted(stack: Stack, vpc: IVpc) -> None:
         etcd_flags={"heartbeat-interval": 200, "metrics": "extensive"},
         client_roles={"orders-app": "orders", "patroni": None},
     )
+
+
+def cdks_value_types_are_accepted_where_they_fit(stack: Stack) -> None:
+    EtcdCluster(
+        stack,
+        "Orders",
+        instance_type=InstanceType("m7g.large"),
+        quota_mib=Size.gibibytes(4),
+        backup_retention_days=Duration.days(365),
+        log_retention_days=RetentionDays.ONE_YEAR,
+    )
+    EtcdCluster(stack, "Users", quota_mib=Duration.days(1))  # type: ignore[arg-type]
 
 
 def a_misspelled_argument_is_rejected(stack: Stack) -> None:
