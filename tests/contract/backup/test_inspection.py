@@ -263,7 +263,7 @@ def test_a_login_problem_does_not_advise_a_setting_that_is_already_set(cluster):
 
     assert "a different password" in problem
     assert "set etcd:etcd_user_secret_arn" in problem
-    assert "etcd:auth, https and the stack's own CA" in problem
+    assert "the default settings needs no such user" in problem
     assert "set etcd:auth" not in problem.lower()
 
 

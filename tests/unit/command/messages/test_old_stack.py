@@ -19,12 +19,16 @@ PIPX = "pipx run --spec git+{}@COMMIT etcd-aws status 'my cluster'"
         ({"url": "file:///clone", "dir_info": {}}, PIPX.format("file:///clone")),
         ({"url": "file:///a.whl", "archive_info": {}}, PIPX.format("ADDRESS")),
         ({}, PIPX.format("ADDRESS")),
-        ({"url": "file:///clone", "dir_info": {"editable": True}}, "etcd-aws-0.19.0/bin/etcd-aws status 'my cluster'"),
+        (
+            {"url": "file:///clone", "dir_info": {"editable": True}},
+            "'/my clone/.venv/etcd-aws-0.19.0/bin/etcd-aws' status 'my cluster'",
+        ),
     ],
     ids=["from git", "from a folder", "from a wheel", "from an index", "in a clone"],
 )
 def test_one_line_runs_the_same_arguments(monkeypatch, origin, end_of_line):
     distribution = SimpleNamespace(read_text=lambda _: json.dumps(origin))
+    monkeypatch.setattr("sys.prefix", "/my clone/.venv")
     monkeypatch.setattr("importlib.metadata.distribution", lambda _: distribution)
 
     _, line = how_to_operate_old_stack(["status", "my cluster"]).splitlines()
