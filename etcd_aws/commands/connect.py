@@ -109,7 +109,6 @@ def _exit_on_signal(number: int, _frame: object) -> None:
 
 @contextmanager
 def _signal_handler(signal_numbers: Sequence[int], handler: Any) -> Iterator[None]:  # noqa: ANN401 - as signal.signal
-    """Install a signal handler for the duration of a ``with`` block."""
     previous_handlers = {number: signal.signal(number, handler) for number in signal_numbers}
     try:
         yield

@@ -135,7 +135,6 @@ class _TrailingChecksum:
 
 
 def _head_of(file: IO[bytes]) -> bytes:
-    """Return a file's first bytes, and rewind it."""
     file.seek(0)
     head = file.read(HEAD_BYTES)
     file.seek(0)

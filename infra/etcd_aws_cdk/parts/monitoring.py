@@ -214,7 +214,6 @@ def _delay_first_evaluation(alarm: cloudwatch.Alarm, minutes: int) -> None:
 
 
 def _alarm_description(name: str, settings: Settings) -> str:
-    """Return an alarm's description."""
     alarm = ALARMS[name]
     cluster_name = settings.cluster_name
     first_step = advice_for_stack(

@@ -47,7 +47,6 @@ def oldest_image(ec2: EC2Client, ssm: SSMClient, instances: Sequence[str], param
 
 
 def _images_of(ec2: EC2Client, instances: Sequence[str]) -> set[str]:
-    """Return the IDs of the images that these instances run."""
     reservations = ec2.describe_instances(Filters=[{"Name": "instance-id", "Values": instances}])["Reservations"]
     return {instance["ImageId"] for reservation in reservations for instance in reservation["Instances"]}
 
