@@ -80,7 +80,11 @@ def _with_resources(name_resource: Callable[..., str], group_of: Callable[[str],
             return f"arn:aws:iam::{account}:role/{_SERVICE_ROLE}"
         if service == "iam" and (role := parse_qs(body.decode()).get("RoleName", [""])[0]) in iam._roles:  # noqa: SLF001
             return str(iam._roles[role]["Arn"])  # noqa: SLF001  # with its path
-        return str(name_resource(service, method, path, headers, body, query, region, account))
+        arn = str(name_resource(service, method, path, headers, body, query, region, account))
+        if service == "logs" and headers.get("x-amz-target", "").endswith(".FilterLogEvents"):
+            # https://docs.aws.amazon.com/AmazonCloudWatchLogs/latest/APIReference/API_LogGroup.html
+            return f"{arn}:log-stream:"  # so a policy must name the log group with :* at its end
+        return arn
 
     return resource
 

@@ -1,5 +1,7 @@
 """Converts CDK's value types to the strings that the settings read."""
 
+from collections.abc import Mapping
+
 from aws_cdk import Duration, Size, SizeRoundingBehavior, Token
 from aws_cdk.aws_ec2 import InstanceType
 from aws_cdk.aws_logs import RetentionDays
@@ -31,9 +33,18 @@ def plain_value(argument: object) -> object:
         case Duration() | Size() if argument.is_unresolved():
             return Token.as_string(Token.as_any(argument))
         case Duration():
-            return f"{argument.to_seconds(integral=False)}s"
+            return f"{round(argument.to_seconds(integral=False), 3)}s"  # 8.2 minutes would be 491.99999999999994 s
         case Size():
             return f"{argument.to_mebibytes(rounding=SizeRoundingBehavior.NONE)}MiB"
         case RetentionDays():
             return f"{_DAYS[argument]}d" if argument in _DAYS else argument.name
     return argument
+
+
+def with_plain_hours(client: Mapping[str, object]) -> Mapping[str, object]:
+    """Return a client's entry with ``certificate_hours`` as a number. Validation refuses a fraction and a token."""
+    period = client.get("certificate_hours")
+    if not isinstance(period, Duration):
+        return client
+    hours = "a CDK token" if period.is_unresolved() else period.to_hours(integral=False)
+    return {**client, "certificate_hours": hours}

@@ -1,7 +1,9 @@
 """What the status function knows and may read. tests/infra/test_permissions.py checks that it can change nothing."""
 
-from aws_cdk import Stack, assertions
+import pytest
+from aws_cdk import NestedStack, Stack, assertions
 from aws_cdk import aws_iam as iam
+from aws_cdk import aws_kms as kms
 
 from etcd_aws_cdk import EtcdCluster
 from etcd_aws_cluster.api.handlers import Handler
@@ -80,4 +82,19 @@ def test_a_role_in_another_stack_gets_the_controllers_log_without_a_reference(st
         for name in log_groups
     ]
     assert Policies(assertions.Template.from_stack(people).to_json()).mismatches(calls) == []
+    assert people.dependencies == []
+
+
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_the_operator_can_get_grant_status_without_a_dependency_cycle(stack, is_nested):
+    people = Stack(stack.node.root, "People")
+    role = iam.Role(people, "Colleague", assumed_by=iam.AccountRootPrincipal())
+    scope = NestedStack(stack, "Data") if is_nested else stack
+    cluster = EtcdCluster(scope, "orders", backup_operator_role=role, kms_key=kms.Key(scope, "Key"))
+
+    cluster.grant_status(role)
+
+    policies = Policies(assertions.Template.from_stack(people).to_json())
+    through_s3 = {"kms:ViaService": f"s3.{REGION}.amazonaws.com"}
+    assert policies.mismatches([IamCall("Colleague", "kms:Decrypt", KEY, allowed=False, context=through_s3)]) == []
     assert people.dependencies == []

@@ -91,3 +91,22 @@ def test_a_clients_certificate_needs_whole_hours(stack):
         EtcdCluster(stack, "orders").grant_client(
             user="shop", admin=True, secret=True, certificate_hours=Duration.minutes(90)
         )
+
+
+def test_a_clients_certificate_cannot_have_a_token_as_its_period(stack):
+    period = Duration.days(cdk.Token.as_number(cdk.Aws.NO_VALUE))
+
+    with pytest.raises(ValueError, match=r"certificate_hours: got .a CDK token., expected a whole number"):
+        EtcdCluster(stack, "orders").grant_client(user="shop", admin=True, secret=True, certificate_hours=period)
+
+
+def test_a_client_in_the_argument_clients_can_have_a_duration_too():
+    client = {"user": "bank", "admin": True, "secret": True}
+
+    typed = template(1, clients=[client | {"certificate_hours": Duration.days(30)}])
+
+    assert typed == template(1, clients=[client | {"certificate_hours": 720}])
+
+
+def test_a_fraction_of_a_minute_that_is_whole_seconds_is_accepted():
+    assert parse_settings({"etcd:join_timeout_s": plain_value(Duration.minutes(8.2))}).join_timeout_s == 492

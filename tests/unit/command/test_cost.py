@@ -10,6 +10,7 @@ from etcd_aws import cost
 from etcd_aws.__main__ import main
 from etcd_aws_cdk.settings.rules import read_settings
 from lab.paths import ROOT
+from tests.support.templates import ATTACHED
 
 
 @pytest.mark.parametrize(("options", "row"), [([], "in a new VPC"), (["--vpc-id=vpc-0123abcd"], "own VPC")])
@@ -45,3 +46,18 @@ def test_there_is_no_total_if_the_price_of_the_instances_is_unknown():
 
     assert "the price of r8g.4xlarge is unknown" in sentence
     assert "$" not in sentence
+
+
+def test_backups_have_a_price_only_at_the_automatic_interval():
+    assert "backups (about $5)" in estimate()
+    assert "backups at your interval," in estimate(backup_interval_min=3)
+
+
+def test_kept_volumes_are_named_as_not_counted():
+    assert "kept volumes" in estimate(data_volume="ebs", data_volume_on_termination="keep")
+
+
+def test_an_attached_group_has_a_total_whatever_its_instances_cost(monkeypatch):
+    monkeypatch.setattr(cost, "_INSTANCE_PER_HOUR", {})
+
+    assert cost.estimate(read_settings(ATTACHED)).startswith("About $")
