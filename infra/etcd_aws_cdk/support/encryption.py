@@ -69,13 +69,13 @@ def allow_key(role: iam.IRole, settings: Settings, *, writes: bool = False) -> N
         role.add_to_principal_policy(key_statement(settings, writes=writes))
 
 
-def allow_key_for_logs(role: iam.IRole, key: str) -> None:
+def allow_key_for_logs(role: iam.IRole, settings: Settings) -> None:
     """Let a role use ``etcd:kms_key``, if that is set, for the logs that it may write or read.
 
     https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/encrypt-log-data-kms.html#cmk-permissions-readwrite
     """
-    if key:
+    if settings.kms_key:
         # The wildcard also matches amazonaws.com.cn, the domain of the regions in China.
         through_logs = {"StringLike": {"kms:ViaService": f"logs.{Aws.REGION}.amazonaws.com*"}}
-        statement = iam.PolicyStatement(actions=_LOG_ACTIONS, resources=[key], conditions=through_logs)
+        statement = iam.PolicyStatement(actions=_LOG_ACTIONS, resources=[settings.kms_key], conditions=through_logs)
         role.add_to_principal_policy(statement)

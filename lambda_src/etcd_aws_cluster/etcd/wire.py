@@ -116,7 +116,7 @@ def parse_status(response: Mapping[str, Any], known: MemberStatus) -> MemberStat
         is_learner=response.get("isLearner", False),
         database_bytes=int(response.get("dbSize", 0)) or None,
         used_bytes=int(response.get("dbSizeInUse", 0)) or None,
-        quota_bytes=int(response.get("dbSizeQuota", 0)) or None,
+        quota_bytes=max(int(response.get("dbSizeQuota", 0)), 0) or None,  # a disabled quota is negative
         alarms=_alarms(response.get("errors", ())) if reports_alarms else None,
     )
 

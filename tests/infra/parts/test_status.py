@@ -1,5 +1,7 @@
 """What the status function knows and may read. tests/infra/test_permissions.py checks that it can change nothing."""
 
+from fnmatch import fnmatch
+
 import pytest
 from aws_cdk import NestedStack, Stack, assertions
 from aws_cdk import aws_iam as iam
@@ -94,7 +96,31 @@ def test_the_operator_can_get_grant_status_without_a_dependency_cycle(stack, is_
 
     cluster.grant_status(role)
 
-    policies = Policies(assertions.Template.from_stack(people).to_json())
-    through_s3 = {"kms:ViaService": f"s3.{REGION}.amazonaws.com"}
-    assert policies.mismatches([IamCall("Colleague", "kms:Decrypt", KEY, allowed=False, context=through_s3)]) == []
+    (log_id,) = (name for name in properties_of(synthesized(scope), "AWS::Logs::LogGroup") if "Controller" in name)
+    stack_name = stack.stack_name
+    if is_nested:
+        stack_name += f"-{stack.resolve(scope.nested_stack_resource.logical_id)}-1AB2"
+    own_log = f"arn:aws:logs:{REGION}:{ACCOUNT}:log-group:{stack_name}-{log_id}-Ab3dEf6hIj9l"
+    siblings_log = own_log.replace(stack_name, f"{stack.stack_name}-Sibling-1AB2")
+
+    template = synthesized(people)
+    policies = Policies(template)
+    calls = [
+        IamCall("Colleague", "logs:FilterLogEvents", f"{arn}:*", arn == own_log) for arn in (own_log, siblings_log)
+    ]
+    assert policies.mismatches(calls) == []
     assert people.dependencies == []
+
+    # The policy simulator drops the keys of an encryption context.
+    (policy,) = properties_of(template, "AWS::IAM::Policy").values()
+    (decrypt,) = (entry for entry in policies.resolved(policy["PolicyDocument"]["Statement"]) if "Condition" in entry)
+    pattern = decrypt["Condition"]["StringLike"]["kms:EncryptionContext:aws:logs:arn"]
+    assert (decrypt["Action"], fnmatch(own_log, pattern), fnmatch(siblings_log, pattern)) == (
+        "kms:Decrypt",
+        True,
+        False,
+    )
+
+
+def synthesized(stack):
+    return assertions.Template.from_stack(stack).to_json()

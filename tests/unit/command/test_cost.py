@@ -50,7 +50,7 @@ def test_there_is_no_total_if_the_price_of_the_instances_is_unknown():
 
 def test_backups_have_a_price_only_at_the_automatic_interval():
     assert "backups (about $5)" in estimate()
-    assert "backups at your interval," in estimate(backup_interval_min=3)
+    assert "backups at your interval (up to" in estimate(backup_interval_min=3)
 
 
 def test_kept_volumes_are_named_as_not_counted():

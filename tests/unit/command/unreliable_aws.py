@@ -39,13 +39,17 @@ class RecordedCall(NamedTuple):
     def is_read(self):
         if self.operation != "invoke":
             return self.operation.startswith(_READS)
-        if self.request["FunctionName"] == CONTROLLER:
+        if self.request["FunctionName"] == CONTROLLER or self._takes_scheduled_snapshot:
             return False
         return self._event.keys().isdisjoint(_WRITING_EVENTS)
 
     @property
     def stores_snapshot(self):
-        return self.operation == "copy" or "take" in self._event
+        return self.operation == "copy" or "take" in self._event or self._takes_scheduled_snapshot
+
+    @property
+    def _takes_scheduled_snapshot(self):
+        return self.request.get("FunctionName") == "etcd-backup-etcd" and not self._event
 
     @property
     def _event(self):
