@@ -26,7 +26,8 @@ def main() -> None:
     botocore.handlers.BUILTIN_HANDLERS.append(("before-send", delay))
     for _ in range(2):
         calls.clear()
-        if not handle({}, Mock())["healthy_voters"]:
+        status = handle({}, Mock())
+        if not status or not status["healthy_voters"]:
             raise RuntimeError("the function has found no healthy member")
 
     chain_length = 0

@@ -20,10 +20,12 @@ from benchmarks.results import Results
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.snapshots import DAILY, HOURLY, MANUAL
 from lab import Lab
-from lab.deployment import aws_environment, cdk_command, project_home
+from lab.deployment import aws_environment
+from lab.environment import project_home
 from lab.kv import Kv
 from lab.paths import CACHE, ROOT, LabError
 from lab.settings import OPERATOR_ROLE
+from lab.setup import cdk_command
 from tests.contract.gateway import b64
 
 _OURS, _FLOOR, _RATIO = "processor time, s", "floor, s", "ratio"
