@@ -37,7 +37,6 @@ class Shop(cdk.Stack):
             cluster_name="Orders",
             size=3,
             etcd_version="3.7",
-            operating_system="amazon-linux-2023-latest-kernel",
             auth=True,
             member_logs=True,
             session_manager=True,

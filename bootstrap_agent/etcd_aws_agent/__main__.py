@@ -22,7 +22,7 @@ from etcd_aws_agent.settings import SETTINGS, Settings
 MAX_METADATA_WAIT_S = 30.0
 _FIRST_CERTIFICATE_WAIT_S = 10.0  # short, so that a wrong role or signer is noticed soon
 _MAX_WATCH_S = 365 * 24 * 3600
-_FLAG_ALIASES = {"CERTIFICATE_SIGNER": ["--signer"], "ETCD_PKI_DIR": ["--directory"], "ETCD_USER": ["--user"]}
+_FLAG_ALIASES = {"CERTIFICATE_SIGNER": ["--signer"], "ETCD_PKI_DIR": ["--directory"]}
 
 
 def log(event: str, **fields: object) -> None:
@@ -48,7 +48,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         overrides = {name: options[name] for name in SETTINGS if options[name]}
         environ = {**os.environ, **overrides}
-        if options["command"] == "certificate" or options["renew"]:
+        if options["command"] == "certificate":
             return _renew_certificate(environ, options["watch"], is_dry_run=options["dry_run"])
         return _configure_etcd(environ, options["watch"], is_dry_run=options["dry_run"])
     except (AgentError, OSError) as error:
@@ -117,7 +117,6 @@ def _parser() -> argparse.ArgumentParser:
         metavar="SECONDS",
         help="keep running, and every SECONDS update a proxy's peers file or renew the certificate",
     )
-    modes.add_argument("--renew", action="store_true", help=argparse.SUPPRESS)  # an earlier name of "certificate"
 
     for name, setting in SETTINGS.items():
         default = f" (default: {setting.default})" if setting.default else ""

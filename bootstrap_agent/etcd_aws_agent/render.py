@@ -12,7 +12,8 @@ from etcd_aws_agent.settings import Settings
 # The common name that only members' certificates have (certificates/ca.py in lambda_src).
 MEMBER_CN = "etcd:member"
 
-MINIMAL_KEYS = ("ETCD_INITIAL_CLUSTER_STATE", "ETCD_NAME", "ETCD_INITIAL_CLUSTER", "ETCD_PROXY")
+_ALLOWED_CN = "ETCD_PEER_CERT_ALLOWED_CN"  # only with the signer's certificates, which clients can get too
+MINIMAL_KEYS = ("ETCD_INITIAL_CLUSTER_STATE", "ETCD_NAME", "ETCD_INITIAL_CLUSTER", "ETCD_PROXY", _ALLOWED_CN)
 
 
 def initial_cluster(members: Iterable[Member], *, own: Member | None, own_name: str) -> str:
@@ -118,7 +119,7 @@ def _tls_variables(settings: Settings) -> dict[str, str]:
         variables[f"{prefix}_TRUSTED_CA_FILE"] = str(settings.pki_dir / "ca.crt")
         variables[f"{prefix}_CLIENT_CERT_AUTH"] = "true"
     if settings.checks_peer_cn:
-        variables["ETCD_PEER_CERT_ALLOWED_CN"] = MEMBER_CN
+        variables[_ALLOWED_CN] = MEMBER_CN
     return variables
 
 

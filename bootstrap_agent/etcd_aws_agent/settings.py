@@ -30,7 +30,7 @@ _PORT = _Format(r"6553[0-5]|655[0-2]\d|65[0-4]\d\d|6[0-4]\d{3}|[1-5]\d{4}|[1-9]\
 _SCHEME = _Format("https?", "http or https")
 _SWITCH = _Format("on|off", "on or off")
 _SWITCH_SYNONYMS = {"true": "on", "yes": "on", "1": "on", "false": "off", "no": "off", "0": "off"}
-_KEYS_PATTERN = "all|minimal|seed"  # "seed" is the pre-release's name for "minimal"
+_KEYS_PATTERN = "all|minimal"
 _PLACEHOLDER = r"\{instance_id\}|\{private_ip\}"
 
 SETTINGS = {
@@ -80,7 +80,9 @@ SETTINGS = {
         "a user name or a uid",
     ),
     "ETCD_TLS_TRANSITION": Setting("if on, serve clients with and without TLS on one port", "off", *_SWITCH),
-    "ETCD_PEER_CN_CHECK": Setting("if on, accept only members' certificates on the peer port", "off", *_SWITCH),
+    "ETCD_PEER_CN_CHECK": Setting(
+        "if on, accept only members' certificates on the peer port. Not set: on with CERTIFICATE_SIGNER", "", *_SWITCH
+    ),
 }
 _IGNORED = ("RETRY_TIMES", "ETCD_CURLOPTS")
 _CONTAINER_VARIABLE = "AGENT_IN_CONTAINER"  # the Dockerfile sets it
@@ -132,7 +134,8 @@ class Settings:
         self.pki_dir = Path(values["ETCD_PKI_DIR"])
         self.user = values["ETCD_USER"]
         self.in_tls_transition = values["ETCD_TLS_TRANSITION"] == "on"
-        self.checks_peer_cn = values["ETCD_PEER_CN_CHECK"] == "on"
+        peer_check = values["ETCD_PEER_CN_CHECK"]
+        self.checks_peer_cn = peer_check == "on" if peer_check else bool(self.signer)
 
         region = environ.get("AWS_REGION") or environ.get("AWS_DEFAULT_REGION") or ""
         self.region = _unquote(region) or None
@@ -151,11 +154,7 @@ class Settings:
             )
         if self.checks_peer_cn and not self.signer:  # the check expects the common name that the signer gives members
             raise SettingsError("ETCD_PEER_CN_CHECK=on requires CERTIFICATE_SIGNER")
-
-        # These two features work through variables that a minimal peers file omits.
-        if self.checks_peer_cn and self.has_minimal_keys:
-            raise SettingsError("ETCD_PEER_CN_CHECK=on requires ETCD_PEERS_KEYS=all")
-        if self.in_tls_transition and self.has_minimal_keys:
+        if self.in_tls_transition and self.has_minimal_keys:  # it needs variables that a minimal peers file omits
             raise SettingsError("ETCD_TLS_TRANSITION=on requires ETCD_PEERS_KEYS=all")
 
     @property

@@ -26,7 +26,6 @@ cluster = EtcdCluster(
     cluster_name="orders",
     size=3,
     etcd_version="3.7",
-    operating_system="amazon-linux-2023-latest-kernel",
     auth=True,
     member_logs=True,
     session_manager=True,

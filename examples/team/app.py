@@ -37,7 +37,6 @@ EtcdCluster(
     stack,
     "orders",
     cluster_name="orders",
-    operating_system="amazon-linux-2023-latest-kernel",
     auth=True,
     member_logs=True,
     session_manager=True,

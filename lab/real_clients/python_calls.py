@@ -408,7 +408,7 @@ def check_the_warnings_about_the_library_are_true() -> None:
     client = etcd._connect()  # noqa: SLF001
     client.timeout = _WAIT_S
 
-    with client, etcd.hold_lock("/shop/calls/library"), client.lock("library") as lock:
+    with client, etcd.hold_lock("/shop/calls/library"), pyetcd.Lock("library", etcd_client=client) as lock:
         assert not lock.is_acquired()
         assert inspect.isgenerator(client.refresh_lease(1))
         _, cancel = client.watch("/forbidden")  # raises no error

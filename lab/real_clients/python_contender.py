@@ -61,7 +61,7 @@ def _with_library_lock(work: Callable[[], None]) -> dict[str, Any]:
     # A connection of its own, which a reconnection of the increment does not close.
     client = etcd_client.Etcd(os.environ["ETCD_SECRET"]).run(lambda client: client)
     client.timeout = 60
-    with client, client.lock(_LOCK, ttl=3600) as lock:
+    with client, pyetcd.Lock(_LOCK, ttl=3600, etcd_client=client) as lock:
         return _increment(client.transactions.create(_LOCK) == lock.revision, work)
 
 

@@ -96,7 +96,7 @@ def move_to_https(cluster):
     cluster.assert_writable("https")
 
     cluster.deploy(HTTPS)
-    cluster.configure_agent("ETCD_PEER_CN_CHECK=on", *HTTPS_VARIABLES)
+    cluster.configure_agent(*HTTPS_VARIABLES)
     cluster.refresh()
     cluster.assert_writable("https")
 

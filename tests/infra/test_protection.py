@@ -32,8 +32,8 @@ def test_tags_are_applied_to_all_taggable_resources_and_to_instances_and_volumes
     assert {each["ResourceType"] for each in specified if tag in each["Tags"]} == {"instance", "volume"}
 
 
-def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it_and_null_gets_a_notice(tmp_path):
-    stack = make_stack({"etcd:tags": {"stage": "", "team": None}, "etcd:maintenance_window": "Sun 3:00"})
+def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it(tmp_path):
+    stack = make_stack({"etcd:tags": {"stage": "", "team": "shop"}, "etcd:maintenance_window": "Sun 3:00"})
     (artifact,) = stack.node.root.synth().stacks
     template = dict(artifact.template)
 
@@ -43,17 +43,12 @@ def test_a_tag_without_a_value_is_left_off_the_types_that_refuse_it_and_null_get
 
     lint(template, tmp_path)
     refusing_types = {"AWS::CloudWatch::Dashboard", "AWS::Scheduler::ScheduleGroup"}
-    assert types_with("team", "null") - types_with("stage", "") == refusing_types
-    (notice,) = (message for message in artifact.messages if "the value of team is null" in message.entry.data)
-    assert notice.level.name == "INFO"
+    assert types_with("team", "shop") - types_with("stage", "") == refusing_types
 
 
 @pytest.mark.parametrize("tags", [{"a": None, "b": "null"}, ' {"a": null, "b": "null"}'])
-def test_null_becomes_a_string_and_is_told_apart_from_that_string(tags):
-    settings = read_settings({"etcd:tags": tags})
-
-    assert settings.tag_values == {"a": "null", "b": "null"}
-    assert settings.null_tags == ["a"]
+def test_a_tag_whose_value_is_null_is_not_set(tags):
+    assert read_settings({"etcd:tags": tags}).tag_values == {"b": "null"}
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from typing import Any, TypeAlias, TypeVar
+from typing import Any, NoReturn, TypeVar
 from urllib.parse import urlsplit
 
 import boto3
@@ -20,7 +20,6 @@ import pyetcd
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
-Client: TypeAlias = pyetcd.MultiEndpointEtcd3Client
 Result = TypeVar("Result")
 
 _ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError, BotoCoreError, ClientError, ConnectionError)
@@ -43,6 +42,37 @@ logger = logging.getLogger(__name__)
 logging.getLogger("botocore.parsers").setLevel(logging.INFO)  # at DEBUG, it would log the secret with the key
 
 
+class UnknownOutcomeError(ConnectionError):
+    """A transaction got no response, and may have taken effect. Read its keys to find out."""
+
+
+class Client(pyetcd.MultiEndpointEtcd3Client):  # type: ignore[misc]
+    """The library's client. In a retry, a transaction must be the same as before, and must succeed."""
+
+    sent: list[object] | None = None  # the transactions of all attempts of the running operation
+    repeats: list[object]  # those of earlier attempts that this attempt has not repeated yet
+
+    def transaction(
+        self, compare: list[Any], success: list[Any], failure: list[Any], *, may_repeat: bool = False
+    ) -> Any:  # noqa: ANN401
+        """Run a transaction. Raise UnknownOutcomeError if that could write twice, or return a wrong False."""
+        if may_repeat or self.sent is None:
+            return super().transaction(compare, success, failure)
+
+        request = [each.build_message() for each in compare], *map(self._ops_to_requests, (success, failure))
+        if not self.repeats:
+            self.sent.append(request)
+            return super().transaction(compare, success, failure)
+
+        if request == self.repeats.pop(0) and (result := super().transaction(compare, success, failure))[0]:
+            return result
+        raise UnknownOutcomeError("A transaction got no response from etcd, and may have taken effect")
+
+    def lock(self, *_: object, **__: object) -> NoReturn:
+        """Refuse the library's lock. After ten seconds of waiting, it would run the block without the lock."""
+        raise NotImplementedError("Use Etcd.hold_lock instead")
+
+
 class Etcd:
     """Connects to etcd on first use. Threads can share it, because each gets its own connection."""
 
@@ -53,14 +83,24 @@ class Etcd:
         self._per_thread = threading.local()
 
     def run(self, operation: Callable[[Client], Result], retry_for_s: float = 60) -> Result:
-        """Call ``operation``, and retry it after errors. A failed write may have taken effect, so it may run twice."""
+        """Call ``operation``, and retry it after errors. A put or a delete outside a transaction may run twice."""
+        client = getattr(self._per_thread, "client", None)
+        if client and client.sent is not None:  # this call is part of another operation, which is retried as a whole
+            return operation(client)
+
         deadline = time.monotonic() + retry_for_s
         pause_s = 0.2
+        sent: list[object] = []
         while True:
             try:
                 if not hasattr(self._per_thread, "client"):
                     self._per_thread.client = self._connect()
-                return operation(self._per_thread.client)
+                client = self._per_thread.client
+                client.sent, client.repeats = sent, list(sent)
+                try:
+                    return operation(client)
+                finally:
+                    client.sent = None
             except _ERRORS as error:
                 if _is_permanent(error):
                     raise
@@ -106,6 +146,7 @@ class Etcd:
                 compare=[client.transactions.mod(key) == (current.mod_revision if current else 0)],
                 success=[client.transactions.put(key, value, client.lease(ttl_s)), client.transactions.get(key)],
                 failure=[],
+                may_repeat=True,
             )
             if not is_written:
                 return None
@@ -261,7 +302,7 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
 def _is_permanent(error: Exception) -> bool:
     if isinstance(error, grpc.RpcError):
         return error.code() in _PERMANENT or any(text in str(error) for text in (*_INVALID, _FULL))
-    return isinstance(error, pyetcd.exceptions.RevisionCompactedError)
+    return isinstance(error, (pyetcd.exceptions.RevisionCompactedError, UnknownOutcomeError))
 
 
 def _describe(error: Exception) -> str:

@@ -1,5 +1,7 @@
 """The members' machine image: the one in ``ami_id``, or the publisher's newest."""
 
+import hashlib
+
 import jsii
 from aws_cdk import CfnParameter, ContextProvider, Stack
 from aws_cdk import aws_ec2 as ec2
@@ -13,16 +15,14 @@ from .network import has_environment
 
 # The public parameters that name each publisher's newest image. Only AWS can write parameters below /aws/service/.
 _IMAGE_PARAMETERS = {
-    "amazon-linux-2023": "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.1-{amazon}",
-    # https://docs.aws.amazon.com/linux/al2023/ug/kernel-lifecycle.html
-    "amazon-linux-2023-latest-kernel": "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-{amazon}",
+    # AWS moves it to a new kernel each year: https://docs.aws.amazon.com/linux/al2023/ug/kernel-lifecycle.html
+    "amazon-linux-2023": "/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-{amazon}",
     # https://documentation.ubuntu.com/aws/aws-how-to/instances/find-ubuntu-images/
     "ubuntu": "/aws/service/canonical/ubuntu/server/24.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
     "ubuntu-26.04": "/aws/service/canonical/ubuntu/server/26.04/stable/current/{ubuntu}/hvm/ebs-gp3/ami-id",
 }
 _ROOT_DEVICES = {
     "amazon-linux-2023": "/dev/xvda",
-    "amazon-linux-2023-latest-kernel": "/dev/xvda",
     "ubuntu": "/dev/sda1",
     "ubuntu-26.04": "/dev/sda1",
     "flatcar": "/dev/xvda",
@@ -60,8 +60,8 @@ class Image:
                 default=ssm_name,
                 description="The parameter that names the members' newest machine image. Leave it as it is.",
             )
-            # A deployed stack keeps a parameter's value even if its default changes. So the parameter's id names the
-            # operating system and the processor, and a change of either creates a new parameter.
+            # A deployed stack keeps a parameter's value even if its default changes. So the parameter's id depends on
+            # that default, and another default creates a new parameter.
             self.parameter.override_logical_id(image_parameter_id(settings))
             self.image_id = self.parameter.value_as_string
         elif has_environment(Stack.of(scope)):  # the CDK CLI looks up the image once, and keeps it in cdk.context.json
@@ -101,9 +101,9 @@ def newest_image_parameter(settings: Settings) -> str:
 
 
 def image_parameter_id(settings: Settings) -> str:
-    """Return the logical id of the stack parameter for the image, such as ``OrdersImageUbuntuArm64``."""
-    processor, _ = processor_names(settings)
-    words = f"{settings.cluster_name} image {settings.operating_system} {processor}".title()
+    """Return the logical id of the stack parameter for the image, such as ``OrdersImage1A2B3C4D``."""
+    digest = hashlib.sha256(newest_image_parameter(settings).encode()).hexdigest()[:8]
+    words = f"{settings.cluster_name} image {digest}".title()
     return "".join(character for character in words if character.isalnum())
 
 

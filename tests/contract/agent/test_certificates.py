@@ -169,7 +169,7 @@ def answered(ask: Callable[[], _T]) -> _T:
 
 
 def test_three_hosts_form_a_cluster_that_refuses_clients_without_a_certificate(hosts: CertifiedHosts) -> None:
-    members = [hosts.add(**HTTPS, ETCD_PEER_CN_CHECK="on") for _ in range(3)]
+    members = [hosts.add(**HTTPS) for _ in range(3)]
     hosts.publish(members, peer="https", client="https")
 
     assert [member.host.run() for member in members] == [0, 0, 0]

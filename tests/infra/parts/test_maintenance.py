@@ -34,7 +34,9 @@ WINDOW = {"etcd:maintenance_window": "Sun 03:00 Europe/Berlin"}
 def test_only_the_schedule_may_update_the_stack_and_a_new_image_replaces_the_launch_template(tmp_path):
     template = check_with_cdk_nag(HTTPS | WINDOW)
     lint(template, tmp_path)
-    schedule, image = only(template, "AWS::Scheduler::Schedule"), "EtcdImageAmazonLinux2023Arm64"
+    schedule = only(template, "AWS::Scheduler::Schedule")
+    (image,) = (name for name in template["Parameters"] if name.startswith("EtcdImage"))
+    assert image != "EtcdImageAmazonLinux2023Arm64", "a deployed stack would keep that parameter's kernel 6.1"
     assert (schedule["ScheduleExpression"], schedule["ScheduleExpressionTimezone"]) == (
         "cron(0 3 ? * SUN *)",
         "Europe/Berlin",

@@ -157,7 +157,7 @@ def test_renewal_keeps_the_key_so_that_one_file_changes(host: AgentHost, aws: Pk
     after = texts(pki)
     assert {name for name in after if after[name] != before[name]} == {"host.crt"}
     aws.failures = [REFUSED]
-    assert host.run("--renew") == 20, "--renew is the old name of this command, and must still work"
+    assert host.run("certificate") == 20
     assert texts(pki) == after
 
 
@@ -179,7 +179,7 @@ def test_a_client_gets_a_new_key_only_after_its_key_file_is_deleted(host, aws):
 def test_a_client_gets_its_files_with_one_command(host: AgentHost, aws: PkiAws) -> None:
     folder = host.root / "a" / "client"
     del host.env["CLUSTER_NAME"]
-    command = ("certificate", "--signer", SIGNER, "--directory", str(folder), "--user", "app")
+    command = ("certificate", "--signer", SIGNER, "--directory", str(folder), "--etcd-user", "app")
 
     assert host.run(*command) == 0
     before = texts(folder)

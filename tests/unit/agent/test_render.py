@@ -78,18 +78,20 @@ TLS_KEYS = (
 def test_with_certificates_the_file_ends_with_the_tls_settings() -> None:
     record = record_of(an_entry())
     plain = member_file(record, record.members[0], "new", ME, settings())
+    chosen = settings(CERTIFICATE_SIGNER="signer", ETCD_PEER_CN_CHECK="off")
 
-    assert member_file(record, record.members[0], "new", ME, settings(CERTIFICATE_SIGNER="signer")) == plain + TLS_KEYS
+    assert member_file(record, record.members[0], "new", ME, chosen) == plain + TLS_KEYS
 
 
-def test_the_peer_cn_check_sets_the_allowed_common_name() -> None:
+@pytest.mark.parametrize(
+    "others", [{}, {"ETCD_PEER_CN_CHECK": "on"}, {"ETCD_TLS_TRANSITION": "on"}, {"ETCD_PEERS_KEYS": "minimal"}]
+)
+def test_with_the_signer_only_members_may_use_the_peer_port(others: dict[str, str]) -> None:
     record = record_of(an_entry())
 
-    text = member_file(
-        record, record.members[0], "new", ME, settings(CERTIFICATE_SIGNER="signer", ETCD_PEER_CN_CHECK="on")
-    )
+    text = member_file(record, record.members[0], "new", ME, settings(CERTIFICATE_SIGNER="signer", **others))
 
-    assert text.endswith(TLS_KEYS + "ETCD_PEER_CERT_ALLOWED_CN=etcd:member\n")
+    assert text.endswith("ETCD_PEER_CERT_ALLOWED_CN=etcd:member\n")
 
 
 def test_a_proxy_with_own_certificates_has_the_same_keys() -> None:
@@ -112,10 +114,9 @@ def test_in_a_tls_transition_etcd_listens_on_both_schemes_and_advertises_one() -
     assert "ETCD_LISTEN_PEER_URLS=https://10.0.0.4:2380" in lines
 
 
-@pytest.mark.parametrize("name", ["minimal", "seed"])
-def test_the_minimal_file_has_only_the_bash_containers_keys(name: str) -> None:
+def test_the_minimal_file_has_only_the_bash_containers_keys() -> None:
     record = record_of(an_entry())
-    chosen = settings(ETCD_PEERS_KEYS=name, HOST_TLS_SOURCE="ssm:/tls")
+    chosen = settings(ETCD_PEERS_KEYS="minimal", HOST_TLS_SOURCE="ssm:/tls")
 
     member = member_file(record, record.members[0], "new", ME, chosen)
     proxy = proxy_file(record, ME, chosen)

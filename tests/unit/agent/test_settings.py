@@ -103,7 +103,6 @@ def test_an_invalid_value_is_refused_with_its_name_and_what_was_expected(name: s
         {"CERTIFICATE_SIGNER": "s", "HOST_TLS_SOURCE": SECRET},
         {"CERTIFICATE_SIGNER": "s", "PROXY_ASG": "etcd"},
         {"ETCD_PEER_CN_CHECK": "on"},
-        {"ETCD_PEER_CN_CHECK": "on", "CERTIFICATE_SIGNER": "s", "ETCD_PEERS_KEYS": "minimal"},
         {"ETCD_TLS_TRANSITION": "on", "ETCD_PEERS_KEYS": "minimal"},
     ],
 )
