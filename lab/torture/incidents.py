@@ -72,7 +72,7 @@ class Incident:
 
 # The list's length is prime, so an incident does not always meet the same events, which the seeds also take in turn.
 INCIDENTS: Final = (
-    # etcd has no metric for the link between two followers.
+    # The lab's links acknowledge packets, so etcd 3.5 and later never notice that this one is cut.
     Incident(Failure.PARTITION, Target.TWO_FOLLOWERS, is_visible=False),
     Incident(Failure.SLOW_DISK, Target.LEADER, remedy=Remedy.MOVE_LEADERSHIP),
     Incident(Failure.PARTITION, Target.LEADER_AND_FOLLOWER, remedy=Remedy.MOVE_LEADERSHIP),
