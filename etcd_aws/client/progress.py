@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.group_remedies import cancel_refresh_command, suspension_obstacle
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
+from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.api.stage import StageName
 
 from ..clock import Clock
@@ -211,7 +212,7 @@ def _reasons(status: Status) -> Iterator[str]:
         yield f"Manual change: {suspension_obstacle(status.cluster, suspended)}"
     if hint := stopped_instances_hint(status):
         yield hint
-    elif status.has_lost_quorum and not status.is_restoring:
+    elif plan.reason in {Reason.QUORUM_LOST, Reason.RECORD_MISSING} and not status.is_restoring:
         yield f"No instance can join without a quorum. {status_hint(status.cluster)}"
     if hint := waiting_refresh_hint(status):
         yield hint

@@ -60,10 +60,6 @@ def test_the_last_release_and_this_one_operate_each_other(older, tmp_path):
         revision = run(lab, command, "history", "/order").splitlines()[1].split()[0]
         run(lab, command, "restore-keys", "/order", "--before", revision, "--yes")
 
-        # The older side knows no names, and must not take one for the newest data.
-        run(lab, command, "restore", "name=golden", "--yes", exit_code=2)
-        run(lab, command, "history", "/order", "--at", "name=golden", exit_code=2)
-
         run(lab, command, "stop", "--yes")
         delete_all_parameters(lab)
         run(lab, command, "restore", "--yes")

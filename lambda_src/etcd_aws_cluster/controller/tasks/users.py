@@ -34,6 +34,9 @@ _TIME_LIMIT_S = 6
 """Membership changes wait for this task, so it stops after this time and continues after the next observation."""
 _TAKEOVER_S = 3600
 """How long after a restore its request counts as consent to take over users."""
+_REVOCATIONS = frozenset({Step.DELETE_USER, Step.REVOKE_ROLE, Step.REVOKE_PERMISSION})
+_MAX_REVOKING_S = 120
+"""How long a new cluster's DNS waits for revocations. One client's missing secret must not keep all others out."""
 
 
 class _Failure(NamedTuple):
@@ -73,6 +76,8 @@ class UserSync:
     _failures: Sequence[str] = ()  # failed calls, which are retried
     _cluster: tuple[int, int] | None = None  # its generation, and when it was created
     _is_applied: bool = False
+    _revocations: set[Call] | None = None  # those that are not made yet; None until they are planned
+    _revoking_until: float = math.inf
     _checked_passwords: set[str] = field(default_factory=set)  # by user; kept when time runs out
     _recovered_at: dict[int, float] = field(default_factory=dict)  # by generation
 
@@ -81,18 +86,16 @@ class UserSync:
         self._is_secret_check_due = True
 
     def is_protected(self, view: View) -> bool:
-        """Whether the cluster is safe to announce to clients: authentication is enabled, or it is not required."""
-        if not self.auth:
-            return True
-        record = view.stored.record
-        return record is not None and self._generation_with_auth == record.generation
+        """Whether the cluster is safe to announce to clients: authentication is enabled, and revoked access is gone."""
+        has_revoked = self._revocations == set() or self.clock.monotonic() >= self._revoking_until
+        return not self.auth or (self._has_auth(view) and has_revoked)
 
     def missing(self, view: View) -> UnfinishedSetup:
         """Report the users that are not as declared, and whether authentication is still disabled."""
         pending = list(self._failures)
         if not self._is_applied:
             pending.append("the stack's etcd users and roles are not set up yet")
-        if not self.is_protected(view):
+        if self.auth and not self._has_auth(view):
             pending.append("authentication is not enabled yet")
         return UnfinishedSetup(pending=pending, problems=self._problems)
 
@@ -137,11 +140,17 @@ class UserSync:
             users_revision = self.etcd.users_revision(serving_voters[0].status.endpoint)
             self.telemetry.gauge(Metric.AUTHENTICATION_DISABLED, users_revision <= 0)
 
+    def _has_auth(self, view: View) -> bool:
+        record = view.stored.record
+        return record is not None and self._generation_with_auth == record.generation
+
     def _forget_cluster(self) -> None:
         """Reset the state for a new generation, because a restored cluster has its snapshot's users and passwords."""
         self._generation_with_auth = None
         self._compared_state = None
         self._is_applied = False
+        self._revocations = None
+        self._revoking_until = math.inf
         self._problems = ()
         self._failures = ()
         self._checked_passwords = set()
@@ -151,6 +160,7 @@ class UserSync:
 
         Also track whether authentication is enabled, and raise UserError as long as some users are not as declared.
         """
+        self._revoking_until = min(self._revoking_until, self.clock.monotonic() + _MAX_REVOKING_S)
         api = UserApi(self.etcd, member.endpoint)
         users_revision = self.etcd.users_revision(member.endpoint)
         if users_revision > 0 and not view.is_paused:  # etcd checks passwords only while authentication is enabled
@@ -231,6 +241,7 @@ class UserSync:
         current = api.read()
         plan = plan_users(current, clients, auth=self.auth, takes_over=takes_over)
         failures: dict[str, _Failure] = {}  # by user
+        self._revocations = {call for call in plan.calls if call.step in _REVOCATIONS}
 
         for call in plan.calls:
             if self.clock.monotonic() > deadline:
@@ -239,6 +250,7 @@ class UserSync:
                 continue
             try:
                 _make_call(api, call, self._password_for(call))
+                self._revocations.discard(call)
             except ClusterError as error:
                 failures[call.user] = _describe_failure(call, error)
 

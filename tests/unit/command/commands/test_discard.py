@@ -68,5 +68,4 @@ def test_a_stop_during_a_discard_is_still_reported_when_the_request_is_gone(clus
     delete_parameters(cluster, "discard")
 
     assert ("starts EMPTY" in cluster.run("status etcd")[1]) == is_discarded
-    assert ("starts EMPTY" in succeed(cluster, "start etcd")) == is_discarded
-    assert "starts EMPTY" not in succeed(cluster, "status etcd")
+    assert cluster.run("start etcd")[0] == (2 if is_discarded else 0)

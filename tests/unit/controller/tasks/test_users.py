@@ -852,3 +852,36 @@ def test_a_new_cluster_is_not_protected_by_an_earlier_one_with_the_same_generati
     controller.clock.sleep(120)  # until the retry
     controller.run(created_at=int(NOW))
     assert controller.is_protected()
+
+
+@pytest.mark.parametrize("failing_path", ["user/list", "user/delete"])
+def test_a_restored_cluster_is_not_protected_until_a_revoked_user_is_deleted(failing_path):
+    controller = Controller(SHOP, BANK)
+    controller.run()
+    controller.clients = [SHOP]
+    controller.restore(controller.auth)
+
+    controller.failing_path = failing_path
+    for _ in range(2):  # the second observation comes before the retry
+        with suppress(EtcdError, UserError):
+            controller.run()
+        assert not controller.is_protected()
+
+    controller.failing_path = None
+    controller.clock.sleep(30)
+    controller.run()
+    assert controller.is_protected()
+
+
+def test_one_missing_secret_delays_the_other_clients_only_for_minutes():
+    controller = Controller(SHOP, Client(user="bank", write=["/old/"]))
+    controller.run()
+    controller.clients = [SHOP, BANK]
+    del controller.passwords["bank"]
+    controller.restore(controller.auth)
+
+    with pytest.raises(UserError):
+        controller.run()
+    controller.clock.sleep(120)
+
+    assert controller.is_protected()
