@@ -69,7 +69,7 @@ def variables_to_unset(error):
 def assert_advises_only_to_sign_in(error):
     assert re.search("Sign in with `aws login.*` or `aws sso login.*`", error)
     assert "unset" not in error
-    assert "explain permissions" not in error
+    assert "#grant-permissions" not in error
 
 
 @pytest.mark.parametrize("line", ["status orders", "restore orders --yes", "certificate orders --out pki"])
