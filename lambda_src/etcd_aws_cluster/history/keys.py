@@ -311,10 +311,13 @@ def event_of(event: Mapping[str, Any]) -> Event:
 
 
 def _conditional_write(change: Change) -> Mapping[str, object]:
-    """Return a nested transaction that restores a key's earlier value, unless the key has changed again."""
+    """Return a nested transaction that restores a key's earlier value or absence, unless it has changed again."""
     is_unchanged = {**_key(change.key), "target": "MOD", "mod_revision": str(change.current.mod_revision)}
-    put = {**_key(change.key), "value": _base64(change.earlier.value)}
-    return {"request_txn": {"compare": [is_unchanged], "success": [{"request_put": put}]}}
+    if change.earlier.mod_revision:
+        write = {"request_put": {**_key(change.key), "value": _base64(change.earlier.value)}}
+    else:
+        write = {"request_delete_range": _key(change.key)}
+    return {"request_txn": {"compare": [is_unchanged], "success": [write]}}
 
 
 def _next_page_size(previous_count: int, max_value_bytes: int, max_count: int) -> int:

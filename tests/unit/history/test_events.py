@@ -32,6 +32,8 @@ def test_only_changed_keys_without_a_lease_are_restored() -> None:
     assert Change(b"a", right, Value()).needs_restore
     assert Change(b"a", Value(b"", 2), Value()).needs_restore, "an empty value is a value"
     assert not Change(b"a", right, Value(b"right", 5)).needs_restore
+    assert Change(b"a", Value(), Value(b"", 5)).needs_restore, "a newer key with an empty value"
+    assert Change(b"a", right, Value(b"right", 5, 7)).differs, "it will expire"
     for lock in (Change(b"a", Value(b"right", 2, 7), Value()), Change(b"a", right, Value(b"wrong", 5, 7))):
         assert lock.has_lease
         assert not lock.needs_restore
