@@ -1,4 +1,4 @@
-"""A bucket's BucketEncryption, which MiniStack's S3 applies to new objects but its CloudFormation ignores."""
+"""A bucket's BucketEncryption and Tags, which MiniStack's S3 supports but its CloudFormation ignores."""
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
@@ -16,9 +16,10 @@ _KEY_HEADER: Final = "x-amz-server-side-encryption-aws-kms-key-id"
 
 
 def install() -> None:
-    """Put the property into MiniStack's CloudFormation, and AWS's managed key into its S3."""
+    """Put the properties into MiniStack's CloudFormation, and AWS's managed key into its S3."""
     configuration = ("BucketEncryption", _as_xml, s3._put_bucket_encryption, s3._delete_bucket_encryption)
-    provisioners._S3_BUCKET_CONFIGURATIONS += (configuration,)
+    tags = ("Tags", _tags_as_xml, s3._put_bucket_tagging, s3._delete_bucket_tagging)
+    provisioners._S3_BUCKET_CONFIGURATIONS += (configuration, tags)
     s3._resolve_sse_write_headers = _with_managed_key(s3._resolve_sse_write_headers)
 
 
@@ -34,6 +35,17 @@ def _with_managed_key(resolve: Callable[..., object]) -> Callable[..., object]:
         return resolve(headers, bucket)
 
     return resolve_encryption
+
+
+def _tags_as_xml(tags: list[dict[str, str]]) -> bytes:
+    """Convert the property to the body of PutBucketTagging."""
+    root = ET.Element("Tagging", xmlns=s3.S3_NS)
+    tag_set = ET.SubElement(root, "TagSet")
+    for tag in tags:
+        element = ET.SubElement(tag_set, "Tag")
+        for name in ("Key", "Value"):
+            ET.SubElement(element, name).text = tag[name]
+    return ET.tostring(root, encoding="unicode").encode()
 
 
 def _as_xml(encryption: dict[str, Any]) -> bytes:

@@ -41,6 +41,7 @@ class FakeBuckets:
             has never had versioning.
         page_size: How many versions a paginator returns at once.
         listed_pages: How many pages of versions the paginators have returned.
+        delete_markers: The keys whose versions are all listed as noncurrent.
     """
 
     def __init__(self, clock):
@@ -49,6 +50,7 @@ class FakeBuckets:
         self.versioning: dict[str, str | None] = defaultdict(lambda: "Enabled")
         self.page_size = 1000
         self.listed_pages = 0
+        self.delete_markers = set[str]()
         self._uploads = Counter[str]()
 
     def create_bucket(self, **request):
@@ -100,13 +102,14 @@ class FakeBuckets:
         self.add(bucket, key, stored.content, metadata)
 
     def get_object(self, **request):
-        content = self._find(request, "GetObject", "NoSuchKey").content
+        stored = self._find(request, "GetObject", "NoSuchKey")
+        content = stored.content
         if "Range" in request:
             first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
             if first >= len(content):
                 raise ClientError({"Error": {"Code": "InvalidRange"}}, "GetObject")
             content = content[first : last + 1]
-        return {"Body": StreamingBody(io.BytesIO(content), len(content))}
+        return {"Body": StreamingBody(io.BytesIO(content), len(content)), "Metadata": stored.metadata}
 
     def head_object(self, **request):
         stored = self._find(request, "HeadObject", "404")
@@ -131,6 +134,10 @@ class FakeBuckets:
             }
             for stored in self._matching(request)
         ]
+        seen_keys = set(self.delete_markers)
+        for version in versions:
+            version["IsLatest"] = version["Key"] not in seen_keys
+            seen_keys.add(version["Key"])
         return {"Versions": versions[: request.get("MaxKeys")]}
 
     def list_objects_v2(self, **request):

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 from ..api.alarms import COPY_ALARM_S
 from ..api.backup_operations import Operation, StoreChanges, TakeSnapshotIfDue
 from ..api.payloads import CopyLag
-from ..api.snapshots import DAILY, FINAL, HOURLY, MANUAL
+from ..api.snapshots import DAILY, FINAL, HOURLY, MANUAL, NAMED
 from ..buckets.metadata import SnapshotInfo
 
 _COMPLETED = ("COMPLETED", "COMPLETE")
@@ -19,7 +19,7 @@ def copied_kinds(operation: Operation) -> Collection[str]:
     is_quick_snapshot = isinstance(operation, TakeSnapshotIfDue) and operation.is_quick
     if is_quick_snapshot or isinstance(operation, StoreChanges):
         return DAILY, MANUAL, FINAL
-    return DAILY, MANUAL, FINAL, HOURLY
+    return DAILY, MANUAL, FINAL, HOURLY, NAMED
 
 
 def has_copy(info: SnapshotInfo) -> bool:

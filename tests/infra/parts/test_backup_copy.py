@@ -36,6 +36,16 @@ def test_encrypted_snapshots_are_replicated_and_nobody_can_delete_a_snapshot(pro
             for action in deletions
             for each in buckets
         ),
+        *(
+            IamCall(
+                role,
+                action,
+                f"{bucket}/named/etcd/golden/1768910400.db",
+                allowed=(role, action) == ("Operator", "s3:DeleteObject"),
+            )
+            for role in ("Operator", "Admin")
+            for action in deletions
+        ),
         # The stack updates the bucket, and its owner can delete it on purpose.
         *(IamCall("Admin", f"s3:{each}", bucket) for each in ("PutLifecycleConfiguration", "DeleteBucketPolicy")),
     ]

@@ -33,4 +33,4 @@ def test_the_copy_is_as_far_behind_as_the_oldest_snapshot_that_it_lacks(found, m
     [({"every_min": 1}, False), ({"changes": True}, False), ({"every_min": 60}, True), ({}, True)],
 )
 def test_frequent_snapshots_and_wrong_data_are_not_copied(event, is_copied):
-    assert set(copied_kinds(parse(event))) == {"daily.db", "manual.db", "last.db", *["hourly.db"] * is_copied}
+    assert set(copied_kinds(parse(event))) == {"daily.db", "manual.db", "last.db", *["hourly.db", "named/"] * is_copied}
