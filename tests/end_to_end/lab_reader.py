@@ -26,7 +26,7 @@ class LabReader(Reader):
         self._lab = lab
         self._terminal = terminal
         self._folder = folder
-        self._login = f"etcd-aws:{FunctionsSecret(lab).password()}"
+        self._password = FunctionsSecret(lab).password()
         self.instance = ""
         self.volume = None
         self.moment = None
@@ -35,7 +35,7 @@ class LabReader(Reader):
         if link != SAVE_VOLUME:
             super().visit(link)
             return
-        self.volume.rescue_voter(self._login)  # it types that section's commands, two of them at the same time
+        self.volume.rescue_voter(self._password)  # it types that section's commands, two of them at the same time
         shutil.move(self.volume.rescued_file, self._folder / self.next_file())
 
     def revision(self, command):

@@ -8,7 +8,15 @@ from tests.contract.etcd_tools import etcdctl, snapshot_status
 from tests.support.real_etcd import V3, RealEtcd, eventually, find_binary
 from tests.support.volume_rescue import VolumeCopy, wait_until_stored
 
-LOGIN = "root:secret"
+PASSWORD = "secret"
+LOGIN = f"etcd-aws:{PASSWORD}"
+ENABLE_AUTHENTICATION = (
+    "user add root --no-password",
+    "user grant-role root root",
+    f"user add {LOGIN}",
+    "user grant-role etcd-aws root",
+    "auth enable",
+)
 
 
 @pytest.mark.parametrize("version", V3)
@@ -28,7 +36,7 @@ def test_the_newer_volume_is_recognized_and_both_a_voter_and_a_learner_are_rescu
         eventually(lambda: "ready to serve" in (tmp_path / "a.log").read_text())
         etcdctl(hosts, "member", "add", "b", "--learner", f"--peer-urls={hosts.peer_url('b')}")
         hosts.join("b", [("a", hosts.peer_url("a"))])
-        for command in (f"user add {LOGIN}", "user grant-role root root", "auth enable"):
+        for command in ENABLE_AUTHENTICATION:
             etcdctl(hosts, *command.split())
         learner = write_and_lose("b")
         voter = write_and_lose("a")
@@ -38,7 +46,7 @@ def test_the_newer_volume_is_recognized_and_both_a_voter_and_a_learner_are_rescu
         assert 1 < learner_revision < voter_revision
         assert learner.last_write() <= voter.last_write()
 
-        assert "/order" in voter.rescue_voter(LOGIN)
+        assert "/order" in voter.rescue_voter(PASSWORD)
         assert snapshot_status(hosts, voter.rescued_file)["revision"] >= voter_revision
 
         learner.rescue_learner()
