@@ -106,10 +106,12 @@ def _connecting_with(connect: Callable[[], Any]) -> Any:
 
 
 @contextmanager
-def _raises(expected: type[Exception], text: str = "") -> Iterator[None]:
+def _raises(expected: type[Exception], text: str = "") -> Iterator[list[Exception]]:
+    errors: list[Exception] = []
     try:
-        yield
+        yield errors
     except expected as error:
+        errors.append(error)
         assert text in str(error), error  # noqa: PT017
     else:
         raise AssertionError(f"{expected.__name__} was not raised")
@@ -400,6 +402,14 @@ def check_an_error_of_authentication_is_retried() -> None:
     _get("/shop/calls/key")  # opens the connection
     with _raises(ConnectionError, "INVALID_ARGUMENT: etcdserver: authentication failed"):
         etcd.run(lambda client: client.authstub.Authenticate(login, _WAIT_S), retry_for_s=0)
+
+
+def check_a_denied_transaction_is_retried() -> None:
+    """It has written nothing, and a new client's permissions may be on their way."""
+    _get("/shop/calls/key")  # opens the connection
+    with _raises(ConnectionError, "PERMISSION_DENIED") as errors:
+        etcd.run(lambda client: client.put_if_not_exists("/forbidden", ""), retry_for_s=0)
+    assert not isinstance(errors[0], etcd_client.UnknownOutcomeError)
 
 
 def check_the_warnings_about_the_library_are_true() -> None:

@@ -1,7 +1,7 @@
 """Increments a counter under a lock, once for each line of input, and prints the result as JSON.
 
 With ``pause`` in the line, it prints ``{}`` between its read and its write, and waits for another line. With
-``library``, it takes the lock with the library's own ``with client.lock(...)``.
+``library``, it takes the library's own lock, which the example client refuses.
 """
 
 import importlib

@@ -178,7 +178,7 @@ class Counter:
             self.freeze_holder()
         except LostIncrementError as error:
             return str(error)
-        raise LabError("The library's own lock has lost no increment. Is the warning in docs/clients.md still true?")
+        raise LabError("The library's own lock has lost no increment. Must etcd_client.py still refuse it?")
 
     def _acknowledged(self) -> set[Increment]:
         return {increment for contender in self.contenders for increment in contender.acknowledged.copy()}

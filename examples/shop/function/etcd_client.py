@@ -28,6 +28,8 @@ _PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE)
 # These share their status codes with errors that another attempt can resolve: authentication and "too many requests".
 _INVALID = ("request is too large", "larger than max", "too many operations", "duplicate key", "key is not provided")
 _FULL = "database space exceeded"
+# etcd returns these errors without having written anything.
+_REFUSED = ("PERMISSION_DENIED", "UNAUTHENTICATED", "INVALID_ARGUMENT", "too many requests")
 _BYTE_ORDER_MARK = "\ufeff"  # a secret that was edited with Windows tools can have it
 _OPTIONS = [
     ("grpc.max_receive_message_length", -1),  # by default, a response is limited to 4 MiB
@@ -43,30 +45,44 @@ logging.getLogger("botocore.parsers").setLevel(logging.INFO)  # at DEBUG, it wou
 
 
 class UnknownOutcomeError(ConnectionError):
-    """A transaction got no response, and may have taken effect. Read its keys to find out."""
+    """An operation failed after it had sent a transaction that may have written. Read its keys to find out."""
+
+
+class _Transactions(threading.local):
+    """Counts the calling thread's transactions that may have written, on all its connections."""
+
+    writes = 0
+
+
+_transactions = _Transactions()
 
 
 class Client(pyetcd.MultiEndpointEtcd3Client):  # type: ignore[misc]
-    """The library's client. In a retry, a transaction must be the same as before, and must succeed."""
-
-    sent: list[object] | None = None  # the transactions of all attempts of the running operation
-    repeats: list[object]  # those of earlier attempts that this attempt has not repeated yet
+    """The library's client, which also records when an operation must not be repeated."""
 
     def transaction(
         self, compare: list[Any], success: list[Any], failure: list[Any], *, may_repeat: bool = False
     ) -> Any:  # noqa: ANN401
-        """Run a transaction. Raise UnknownOutcomeError if that could write twice, or return a wrong False."""
-        if may_repeat or self.sent is None:
+        """Run a transaction, also for ``replace`` and ``put_if_not_exists``. With ``may_repeat``, it may run twice."""
+        keys = _written_keys([*success, *failure])
+        if may_repeat or not keys:
             return super().transaction(compare, success, failure)
 
-        request = [each.build_message() for each in compare], *map(self._ops_to_requests, (success, failure))
-        if not self.repeats:
-            self.sent.append(request)
-            return super().transaction(compare, success, failure)
+        # A dead member or a missing leader fails this read, and the operation can then still be repeated.
+        with suppress(grpc.RpcError):  # a refusal is a response too. For timeouts, the library has its own errors
+            self.get_response(keys[0], count_only=True)
 
-        if request == self.repeats.pop(0) and (result := super().transaction(compare, success, failure))[0]:
-            return result
-        raise UnknownOutcomeError("A transaction got no response from etcd, and may have taken effect")
+        may_have_written = True
+        try:
+            succeeded, responses = super().transaction(compare, success, failure)
+            may_have_written = bool(_written_keys(success if succeeded else failure))
+        except grpc.RpcError as error:
+            may_have_written = not any(text in _describe(error) for text in _REFUSED)
+            raise
+        finally:
+            if may_have_written:
+                _transactions.writes += 1
+        return succeeded, responses
 
     def lock(self, *_: object, **__: object) -> NoReturn:
         """Refuse the library's lock. After ten seconds of waiting, it would run the block without the lock."""
@@ -83,28 +99,25 @@ class Etcd:
         self._per_thread = threading.local()
 
     def run(self, operation: Callable[[Client], Result], retry_for_s: float = 60) -> Result:
-        """Call ``operation``, and retry it after errors. A put or a delete outside a transaction may run twice."""
-        client = getattr(self._per_thread, "client", None)
-        if client and client.sent is not None:  # this call is part of another operation, which is retried as a whole
-            return operation(client)
+        """Call ``operation``, and repeat it after errors. A put or a delete outside a transaction may run twice.
+
+        Raise UnknownOutcomeError instead of repeating an operation in which a transaction may have written.
+        """
+        if getattr(self._per_thread, "is_in_operation", False):  # the outer operation is repeated as a whole
+            return operation(self._per_thread.client)
 
         deadline = time.monotonic() + retry_for_s
         pause_s = 0.2
-        sent: list[object] = []
+        earlier_writes = _transactions.writes
         while True:
             try:
-                if not hasattr(self._per_thread, "client"):
-                    self._per_thread.client = self._connect()
-                client = self._per_thread.client
-                client.sent, client.repeats = sent, list(sent)
-                try:
-                    return operation(client)
-                finally:
-                    client.sent = None
+                return self._attempt(operation)
             except _ERRORS as error:
                 if _is_permanent(error):
                     raise
                 self.close()  # the next attempt reads the secret and looks up the members again
+                if _transactions.writes > earlier_writes:
+                    raise UnknownOutcomeError(f"A transaction may have written before {_describe(error)}") from error
                 if time.monotonic() >= deadline:
                     raise ConnectionError(_describe(error)) from error
                 logger.warning("Retrying a request to etcd after %s", _describe(error))
@@ -133,6 +146,16 @@ class Etcd:
         if hasattr(self._per_thread, "client"):
             self._per_thread.client.close()
             del self._per_thread.client
+
+    def _attempt(self, operation: Callable[[Client], Result]) -> Result:
+        if not hasattr(self._per_thread, "client"):
+            self._per_thread.client = self._connect()
+
+        self._per_thread.is_in_operation = True
+        try:
+            return operation(self._per_thread.client)
+        finally:
+            self._per_thread.is_in_operation = False
 
     def _acquire(self, key: str, value: str, ttl_s: int, wait_s: float, *, is_lock: bool) -> "Lease":
         def attempt(client: Client) -> Lease | None:
@@ -297,6 +320,16 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
             if not sys.is_finalizing():  # a stopped thread may hold the watch's mutex
                 cancel()
             etcd.close()
+
+
+def _written_keys(operations: list[Any]) -> list[Any]:
+    keys = []
+    for operation in operations:
+        if isinstance(operation, pyetcd.transactions.Txn):
+            keys += _written_keys([*operation.success, *operation.failure])
+        elif not isinstance(operation, pyetcd.transactions.Get):
+            keys.append(operation.key)
+    return keys
 
 
 def _is_permanent(error: Exception) -> bool:

@@ -1,9 +1,8 @@
 """A Lambda function that uses etcd: a put, a get, a transaction, a lease and a watch."""
 
 import os
-from contextlib import suppress
 
-from etcd_client import Client, Etcd, UnknownOutcomeError
+from etcd_client import Client, Etcd
 
 etcd = Etcd(os.environ["ETCD_SECRET"])
 
@@ -13,15 +12,15 @@ def handle(_event: object, _context: object) -> dict[str, object]:
     written = etcd.run(lambda client: client.put("/shop/state", "opening"))
     state, _ = etcd.run(lambda client: client.get("/shop/state"))
 
-    # This transaction writes only if the key has the expected value. If its response is lost, the watch has the result.
-    with suppress(UnknownOutcomeError):
-        etcd.run(
-            lambda client: client.transaction(
-                compare=[client.transactions.value("/shop/state") == "opening"],
-                success=[client.transactions.put("/shop/state", "open")],
-                failure=[],
-            )
+    # This transaction writes only if the key has the expected value, and nobody reads its result. So it may run twice.
+    etcd.run(
+        lambda client: client.transaction(
+            compare=[client.transactions.value("/shop/state") == "opening"],
+            success=[client.transactions.put("/shop/state", "open")],
+            failure=[],
+            may_repeat=True,
         )
+    )
 
     # etcd deletes this key after 30 seconds. service.py keeps a key for as long as its process runs.
     etcd.run(lambda client: client.put("/shop/cashier", "present", lease=client.lease(30)))

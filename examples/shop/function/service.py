@@ -20,7 +20,7 @@ def stay_registered(name: str, address: str) -> None:
 
 
 def count_sale() -> bool:
-    """Increment a counter. Return False if the lock was lost before etcd confirmed the write."""
+    """Increment a counter. Return False if etcd has refused the write, because the lock was lost."""
     with etcd.hold_lock("/shop/locks/sales", wait_s=60) as lock:
         sales, _ = etcd.run(lambda client: client.get("/shop/sales"))
         is_confirmed, _ = etcd.run(
