@@ -6,10 +6,14 @@ Also tests lambda_src/etcd_aws_cluster/backup/earlier_names.py.
 import pytest
 
 from etcd_aws_cluster.api.backup_operations import ListWithOrigins, SelectRestorePoint, TakeSnapshot
-from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError, SnapshotExistsError, select_by_name
+from etcd_aws_cluster.api.snapshots import NoSuchSnapshotError, SnapshotExistsError
 from tests.unit.backup.function_harness import OTHER_OWNERS
 
 pytestmark = pytest.mark.filterwarnings("ignore:No application metrics to publish")
+
+
+def by_name(name):
+    return {"key": "manual.db", "name": name}
 
 
 def take(backup, name):
@@ -34,7 +38,7 @@ def test_a_name_selects_a_copy_that_is_replicated_and_is_never_the_newest_backup
     original, copy = backup.snapshots
     assert copy.key.startswith("named/orders/golden/")
     assert (copy.content, copy.tagging) == (original.content, "copy=true")
-    assert select(backup, select_by_name("golden")) == taken
+    assert select(backup, by_name("golden")) == taken
     assert select(backup, {})["key"] == "manual.db"
 
 
@@ -47,11 +51,11 @@ def test_a_name_is_refused_until_its_snapshot_is_deleted(backup):
 
     backup.s3.delete_markers.add(first["key"])
     with pytest.raises(NoSuchSnapshotError):
-        select(backup, select_by_name("golden"))
+        select(backup, by_name("golden"))
     assert select(backup, {"key": first["key"], "version": first["version"]}) == first
 
     second = take(backup, "golden")
-    assert select(backup, select_by_name("golden")) == second
+    assert select(backup, by_name("golden")) == second
 
 
 def test_data_that_may_be_corrupt_is_not_kept(backup):
@@ -81,7 +85,7 @@ def test_an_upgrade_keeps_the_clusters_earlier_names_once_and_with_their_times(b
         ("twice", times[1], ""),
         ("once", times[2], ""),
     ]
-    assert select(backup, select_by_name("once"))["time"] == times[2]
+    assert select(backup, by_name("once"))["time"] == times[2]
     assert select(backup, {}) == newest
     with pytest.raises(NoSuchSnapshotError, match="2 snapshots"):
-        select(backup, select_by_name("twice"))
+        select(backup, by_name("twice"))
