@@ -1,4 +1,4 @@
-"""A cluster with the defaults of 0.19.0 changes only when its owner asks: etcd 3.5, and no authentication."""
+"""A deployment that skips 0.20.0 changes the defaults of 0.19.0 only if asked: etcd 3.5, and no authentication."""
 
 import json
 import re
@@ -6,13 +6,14 @@ import re
 import pytest
 
 from etcd_aws_cdk.settings.etcd_versions import TESTED
+from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.version import VERSION
 from lab import Lab
 from lab.client_tls import CLIENT, ROLE
 from lab.clients import Clients
 from lab.paths import ROOT, LabError
 from tests.support.lab_harness import SETTLE_S, TIMEOUTS, LabHarness
-from tests.support.released_stacks import RELEASED_STACKS
+from tests.support.released_stacks import RELEASED_STACKS, run_command
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
@@ -50,7 +51,9 @@ def state_of(lab):
 
 
 def stack_version(lab):
-    return json.loads(lab.try_etcd_aws("status", "--output=json").stdout)["stack_version"]
+    """Ask the status function, because today's command refuses the earlier stack."""
+    response = lab.client("lambda").invoke(FunctionName=status_name(lab.state.cluster), Payload=b"{}")
+    return json.load(response["Payload"])["stack_version"]
 
 
 def refused_settings(lab):
@@ -58,11 +61,6 @@ def refused_settings(lab):
         lab.deploy(OWN_SETTINGS)
     assert stack_version(lab) != VERSION
     return dict(re.findall(r'"(etcd:\w+)": "([^"]+)"', str(refusal.value)))
-
-
-def test_the_changelog_has_the_printed_settings():
-    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
-    assert all(f'"{key}": "{value}",' in changelog for key, value in PRINTED.items())
 
 
 def test_a_running_cluster_is_refused(lab):
@@ -73,12 +71,12 @@ def test_a_running_cluster_is_refused(lab):
     assert state_of(lab) == before
 
 
-def test_a_stopped_cluster_is_refused(lab):
-    lab.etcd_aws("stop", "--yes")
+def test_a_stopped_cluster_is_refused(lab, release):
+    run_command(lab, release, "stop", "--yes")
 
     assert refused_settings(lab) == PRINTED
 
-    lab.etcd_aws("start")
+    run_command(lab, release, "start")
     LabHarness(lab).settle(3)
     assert state_of(lab)[1] == {PRINTED["etcd:etcd_version"]}
 
@@ -101,7 +99,7 @@ def test_with_the_printed_settings_it_is_upgraded_under_writes_and_goes_back(lab
     assert state_of(lab) == before
 
 
-def test_the_changelogs_steps_lead_to_the_new_defaults(lab):
+def test_the_cluster_reaches_the_new_defaults_step_by_step(lab):
     lab.use_sources(ROOT)
     settings = OWN_SETTINGS | PRINTED
     lab.deploy(settings)

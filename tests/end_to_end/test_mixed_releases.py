@@ -9,27 +9,14 @@ from pathlib import Path
 import pytest
 
 from lab import Lab
-from lab.crashes import raise_if_crashed
 from lab.deployment import aws_environment
 from lab.paths import ROOT
-from lab.setup import python_path
 from tests.support.lab_harness import SETTLE_S, LabHarness
-from tests.support.released_stacks import RELEASED_STACKS
+from tests.support.released_stacks import RELEASED_STACKS, run_command
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 ONE_MEMBER = {"etcd:size": "1"}  # each restore replaces all instances
-
-
-def run(lab, sources, command, *options, exit_code=0):
-    """Run the ``etcd-aws`` of a checkout, and return all its output."""
-    words = [sys.executable, "-m", "etcd_aws", command, lab.state.cluster, *options]
-    environment = lab.operator_environment() | {"PYTHONPATH": python_path(sources)}
-    result = subprocess.run(words, cwd=sources, env=environment, capture_output=True, text=True, check=False)
-
-    raise_if_crashed(result.stderr)
-    assert result.returncode == exit_code, result.stdout + result.stderr
-    return result.stdout + result.stderr
 
 
 def delete_all_parameters(lab):
@@ -50,45 +37,50 @@ def test_the_last_release_and_this_one_operate_each_other(older, tmp_path):
         LabHarness(lab).settle(1)
         lab.wait_for(lambda: not lab.try_etcd_aws("status").returncode, SETTLE_S, "a healthy status")
 
-        assert "is healthy" in run(lab, command, "status")
+        assert "is healthy" in run_command(lab, command, "status")
         lab.etcdctl.run("put", "/order", "kept")
-        assert "manual.db" in run(lab, command, "backup")
-        assert "manual.db" in run(lab, command, "backup", "--list")
-        run(lab, command, "free-space", "--yes", "--force")
+        assert "manual.db" in run_command(lab, command, "backup")
+        assert "manual.db" in run_command(lab, command, "backup", "--list")
+        run_command(lab, command, "free-space", "--yes", "--force")
 
         lab.etcdctl.run("del", "/order")
-        revision = run(lab, command, "history", "/order").splitlines()[1].split()[0]
-        run(lab, command, "restore-keys", "/order", "--before", revision, "--yes")
+        revision = run_command(lab, command, "history", "/order").splitlines()[1].split()[0]
+        run_command(lab, command, "restore-keys", "/order", "--before", revision, "--yes")
 
-        run(lab, command, "stop", "--yes")
+        run_command(lab, command, "stop", "--yes")
         delete_all_parameters(lab)
-        run(lab, command, "restore", "--yes")
+        run_command(lab, command, "restore", "--yes")
         assert lab.etcdctl.run("get", "/order", "--print-value-only").strip() == "kept"
 
 
 @pytest.fixture
-def environment_of_old_command():
+def environment_of_old_command(operating_release):
     """The folder that the printed line creates."""
-    folder = Path(sys.prefix, "etcd-aws-0.19.0")
+    folder = Path(sys.prefix, f"etcd-aws-{operating_release}")
     yield folder
     shutil.rmtree(folder, ignore_errors=True)
 
 
-def test_an_older_stack_is_refused_and_the_printed_line_shows_its_status(tmp_path, environment_of_old_command):
-    settings = RELEASED_STACKS["unsupported"].check_out(tmp_path / "release") | ONE_MEMBER
+@pytest.mark.parametrize(("name", "operating_release"), [("unsupported", "0.19.0"), ("earlier_defaults", "0.20.0")])
+def test_an_older_stack_is_refused_and_the_printed_line_shows_its_status(
+    name, operating_release, tmp_path, environment_of_old_command
+):
+    released = RELEASED_STACKS[name]
+    settings = released.check_out(tmp_path / "release") | ONE_MEMBER
     with Lab(tmp_path / "lab") as lab:
         lab.use_sources(tmp_path / "release")
         lab.deploy(settings)
         LabHarness(lab).settle(1)
         instances = lab.instances()
 
-        assert "is older than" in run(lab, ROOT, "restore", "--yes", "--force", exit_code=2)
-        line = run(lab, ROOT, "status", exit_code=2).splitlines()[-1]
+        assert "is older than" in run_command(lab, ROOT, "restore", "--yes", "--force", exit_code=2)
+        line = run_command(lab, ROOT, "status", exit_code=2).splitlines()[-1]
 
         # pip needs the package index, so this environment is not sealed.
         environment = {**os.environ, **aws_environment(lab.state.aws_endpoint), "PYTHONPATH": ""}
         result = subprocess.run(["sh", "-c", line], env=environment, capture_output=True, text=True, check=False)
 
         assert str(environment_of_old_command) in line
-        assert "stack 0.12.0, etcd-aws 0.19.0" in result.stdout, result.stdout + result.stderr
+        versions = f"stack {released.version}, etcd-aws {operating_release}"
+        assert versions in result.stdout, result.stdout + result.stderr
         assert lab.instances() == instances
