@@ -6,8 +6,9 @@ from typing import Any
 
 import boto3
 
-from .units import find_units, start_problems
-from .user_data import UnreadableUserDataError, decode_parts, decode_user_data, read_file
+from .ignored_files import ignored_files
+from .units import Unit, find_units, start_problems
+from .user_data import UnreadableUserDataError, decode_parts, decode_user_data, is_mime, read_file
 from .user_data_search import UserData, search_user_data
 
 
@@ -63,8 +64,23 @@ class LaunchSource:
         """
         user_data = self.read_user_data()
         parts = decode_parts(self._encoded_user_data)
-        yaml_problems = [problem for part in parts if (problem := read_file(part).problem)]
-        return [*yaml_problems, *start_problems(find_units(parts), user_data)]
+        needs_header = not is_mime(self._encoded_user_data)
+
+        problems = []
+        for part in parts:
+            if yaml_problem := read_file(part).problem:
+                problems.append(yaml_problem)
+            problems += ignored_files(part, needs_header=needs_header)
+        return [*problems, *start_problems(find_units(parts), user_data)]
+
+    def read_units(self) -> Mapping[str, Unit]:
+        """Return the systemd units in the user data, by name.
+
+        Raises:
+            UnreadableUserDataError: The user data cannot be found or decoded.
+        """
+        self.read_user_data()  # it checks the size of all parts together
+        return find_units(decode_parts(self._encoded_user_data))
 
     @cached_property
     def _user_data(self) -> UserData:

@@ -88,7 +88,7 @@ def _as_context(values: dict[str, object]) -> dict[str, object]:
 
 
 def _url_settings(group: ExistingGroup) -> dict[str, object]:
-    """Return the settings for the schemes and ports that the user data gives to the bash container."""
+    """Return the settings for the schemes and ports that the user data gives to the bash container or etcd."""
     values: dict[str, object] = {}
     for variable in URL_VARIABLES:
         value = guess_url_variable(group.user_data_code, variable).value
