@@ -76,7 +76,10 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
         tmp_path_factory.mktemp("lab"), etcds=dict.fromkeys((OLDER, BROKEN["etcd_version"]), Path("/bin/false"))
     ) as started:
         started.hold_backup_schedules()  # a scheduled run could use up a fault that is meant for a command
+        deploy(started, auth="false")  # with the listed release of 3.6, a new cluster is refused otherwise
+        started.run_now(SETTLE_S)  # creates the users
         deploy(started)
+        started.run_now(SETTLE_S)
         yield started
 
 

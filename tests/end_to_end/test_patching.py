@@ -31,8 +31,9 @@ UNREADING = "3.7.3"
 def settings():
     # The status counts the updates of the next hour as those of this window. The lab does not run recurring schedules.
     window = time.strftime("%a %H:%M", time.gmtime())
-    # etcd 3.6, so that there is a newer version to upgrade to.
-    return SETTINGS | {"etcd:maintenance_window": window, "etcd:etcd_version": "3.6", "etcd:join_timeout_s": "40"}
+    # etcd 3.6, so that there is a newer version to upgrade to. A new cluster of its listed release has no etcd:auth.
+    older_etcd = {"etcd:etcd_version": "3.6", "etcd:auth": "false"}
+    return SETTINGS | older_etcd | {"etcd:maintenance_window": window, "etcd:join_timeout_s": "40"}
 
 
 @pytest.fixture(scope="module")

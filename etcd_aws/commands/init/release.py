@@ -62,7 +62,7 @@ def describe_defects(settings: Mapping[str, Any]) -> Iterator[str]:
     if defect := permissions_warning(version):
         yield f"Warning: {defect}."
         yield (
-            "Pin a fixed release before the first deployment, because a later change replaces all members: "
+            "Pin a fixed release before the first deployment, which refuses authentication with this one: "
             f"etcd-aws pin {settings['cluster_name']}"
         )
 

@@ -1,6 +1,5 @@
 """Reads the settings of all clusters of the app: a single cluster, or one for each entry of ``etcd:clusters``."""
 
-import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
@@ -8,6 +7,7 @@ from typing import Any
 from .model import KEY_PREFIX, Settings, SettingsError
 from .parse import refuse_oversized
 from .rules import endpoints_to_create, read_settings
+from .text import RepeatedKeyError, read_json
 
 CLUSTERS_KEY = f"{KEY_PREFIX}clusters"
 _NAME = "cluster_name"
@@ -47,7 +47,9 @@ def _raise_if_any(problems: Iterable[str]) -> None:
 def read_entries(raw: object) -> Sequence[Mapping[str, Any]]:
     """Return the entries of ``etcd:clusters``. On the command line, that list is a JSON string."""
     try:
-        entries = json.loads(raw) if isinstance(raw, str) else raw
+        entries = read_json(raw) if isinstance(raw, str) else raw
+    except RepeatedKeyError as error:
+        raise SettingsError(f"{CLUSTERS_KEY}: {error}") from error
     except ValueError as error:
         raise SettingsError(
             f"{CLUSTERS_KEY}: got {raw!r}, expected {_EXAMPLE}; the value is not valid JSON: {error}"

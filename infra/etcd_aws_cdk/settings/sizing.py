@@ -145,12 +145,6 @@ def log_warning(settings: Settings) -> str | None:
 def log_files_warning(settings: Settings) -> str | None:
     """Return a warning if the user's own ``--max-wals`` keeps more files of the write-ahead log than fit the volume."""
     count = whole_number(settings.etcd_flag_values.get("max-wals", ""))
-    if count == 0:
-        return (
-            f"{KEY_PREFIX}etcd_flags has --max-wals=0, so etcd never deletes its write-ahead log, and the volumes of "
-            "all members will fill up at about the same time. Remove the flag (docs/capacity.md#volume)."
-        )
-
     log_mib = _log_mib(settings)
     if count is None or log_mib is None:  # the flag is not set, or the volume's size is unknown
         return None

@@ -1,6 +1,8 @@
-"""Parses durations that people type, and escapes text for the terminal."""
+"""Parses durations and JSON that people type, and escapes text for the terminal."""
 
+import json
 import re
+from typing import Any
 
 _SECONDS_PER_UNIT = {
     **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), 1),
@@ -11,6 +13,32 @@ _SECONDS_PER_UNIT = {
 }
 _AMOUNT = re.compile(r"([0-9]{1,9}(?:\.[0-9]{1,9})?|an? )\s?([a-z]+)(?:,? and |,? ?)")
 _MAX_CHARACTERS = 100
+
+
+class RepeatedKeyError(ValueError):
+    """An object has one key with two values. JSON's parser would silently keep the last."""
+
+    def __init__(self, key: str, first: object, second: object) -> None:
+        super().__init__(f"{printable(key[:100])}: got {first!r:.200} and {second!r:.200}, expected this key once")
+
+
+def read_json(text: str) -> object:
+    """Parse a setting's value that was given as text, as on the command line.
+
+    Raises:
+        RepeatedKeyError: An object has one key with two values.
+        ValueError: The text is not JSON.
+    """
+    return json.loads(text, object_pairs_hook=_object_without_repetitions)
+
+
+def _object_without_repetitions(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    values: dict[str, Any] = {}
+    for key, value in pairs:
+        if key in values and values[key] != value:
+            raise RepeatedKeyError(key, values[key], value)
+        values[key] = value
+    return values
 
 
 def read_seconds(text: str) -> float | None:

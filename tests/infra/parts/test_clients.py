@@ -165,6 +165,14 @@ def test_users_that_are_set_up_by_hand_get_a_warning_about_an_old_release():
     Annotations.from_stack(stack).has_warning("*", Match.string_like_regexp("lets users exceed their permissions"))
 
 
+def test_authentication_on_a_release_that_leaks_keys_is_only_a_warning_at_synthesis():
+    """Synthesis cannot know whether the cluster exists."""
+    annotations = Annotations.from_stack(make_stack({"etcd:auth": "true", "etcd:etcd_version": "3.6.17"} | HTTPS))
+
+    annotations.has_warning("*", Match.string_like_regexp("read keys outside .* a new cluster .* will fail"))
+    annotations.has_no_error("*", Match.any_value())
+
+
 def test_the_maximum_number_of_clients_fits_into_aws_limits(tmp_path):
     """With the longest names, each of which is also in the IDs that CloudFormation makes up."""
     clients = [

@@ -48,9 +48,6 @@ def test_the_log_fits_into_the_volume_unless_the_user_sets_its_length(given, cou
     ("given", "warning"),
     [
         ({}, None),
-        ({"etcd_flags": "--max-wals=0"}, "never deletes"),
-        ({"etcd_flags": "--max-wals 0x0"}, "never deletes"),
-        ({"etcd_flags": "--max-wals=0", **LOCAL_DISK}, "never deletes"),
         ({"etcd_flags": "--max-wals=500", **LOCAL_DISK}, None),
         ({"etcd_flags": "--max-wals=5", "data_volume": "ebs", "data_volume_gib": 33, "quota_mib": 16384}, None),
         ({"etcd_flags": "--max-wals=9", "volume_gib": 9}, None),
