@@ -2,62 +2,105 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
+from rich.filesize import decimal
 
 from etcd_aws_cluster.api.snapshots import BUCKET_TAG, LISTED_KINDS
+from etcd_aws_cluster.aws.errors import error_code
 
 from ..times import to_minute
 from .deployment import SHORT_TIMEOUTS
 
 if TYPE_CHECKING:
+    from mypy_boto3_s3.client import S3Client
+
     from .status import Status
 
+EXPLAIN_DESTROYED_CLUSTER = "etcd-aws explain docs/migrate.md#restore-the-backups-of-a-destroyed-cluster"
 _NEW_GROUP_AGE = timedelta(days=1)
 
 
-def describe_earlier_backups(session: Session, cluster: str, *, before: str = "", restore_into: str = "") -> str:
-    """Return the command that restores each bucket of this cluster name. Empty if there is none, or if that is unknown.
+class _Bucket(NamedTuple):
+    """A bucket, and its newest snapshot. The time is empty if the bucket cannot be listed."""
 
-    Args:
-        before: Leave out the buckets that have had a snapshot since this time, such as the one that is in use.
+    name: str
+    newest_time: str = ""
+    newest_bytes: int = 0
+
+
+def describe_earlier_backups(
+    session: Session, cluster: str, *, bucket_in_use: Callable[[], str | None] = lambda: None, restore_into: str = ""
+) -> str | None:
+    """Return the command that restores each earlier bucket of this cluster name, the newest first.
+
+    Returns:
+        None if no such bucket is found. One may still exist: 0.20.0 set no tag, and the search needs a permission.
     """
-    try:
-        buckets = sorted(_buckets_with_newest_time(session, cluster), reverse=True)
-    except (BotoCoreError, ClientError):
-        return ""
-    return "\n".join(
-        f"An earlier {cluster} has left backups, up to {to_minute(newest)}. To replace all data with them:\n"
-        f"  etcd-aws restore {restore_into or cluster} --from s3://{bucket}"
-        for newest, bucket in buckets
-        if not before or newest < before
-    )
+    names = _tagged_buckets(session, cluster)
+    if names and (own_bucket := bucket_in_use()):
+        names.discard(own_bucket)
+    if not names:  # the usual case, which need not wait for S3's client
+        return None
+
+    s3 = session.client("s3", config=SHORT_TIMEOUTS)
+    buckets = [bucket for name in sorted(names) if (bucket := _read_bucket(s3, name))]
+    buckets.sort(key=lambda bucket: bucket.newest_time, reverse=True)
+    return "\n".join(_describe(bucket, cluster, restore_into or cluster) for bucket in buckets) or None
 
 
-def describe_predecessor(session: Session, status: Status) -> str:
-    """Like ``describe_earlier_backups``, but only on a running cluster's first day, until it is restored."""
+def describe_predecessor(session: Session, status: Status) -> str | None:
+    """Return where the data of a deleted cluster with the same name is. Only a cluster's first day has this notice."""
     if status.group is None or status.resumed_at or not status.service.has_quorum:
-        return ""
+        return None
     created_at = status.group["created_at"]
     if datetime.fromisoformat(status.observed_at) - datetime.fromisoformat(created_at) > _NEW_GROUP_AGE:
-        return ""
-    earlier = describe_earlier_backups(session, status.cluster, before=created_at)
-    return earlier and f"This cluster is new: it was created at {to_minute(created_at)}.\n{earlier}"
+        return None
+
+    own_bucket = status.backup.get("bucket") if status.backup else None
+    advice = describe_earlier_backups(session, status.cluster, bucket_in_use=lambda: own_bucket)
+    if advice is None and status.has_restarted_empty:
+        advice = f"If it replaces a deleted cluster, restore that cluster's backups: {EXPLAIN_DESTROYED_CLUSTER}"
+    if advice is None:
+        return None
+    return f"This cluster is new: it was created at {to_minute(created_at)}.\n{advice}"
 
 
-def _buckets_with_newest_time(session: Session, cluster: str) -> Iterator[tuple[str, str]]:
+def _tagged_buckets(session: Session, cluster: str) -> set[str]:
     tagging: Any = session.client("resourcegroupstaggingapi", config=SHORT_TIMEOUTS)
-    s3 = session.client("s3", config=SHORT_TIMEOUTS)
     tag = {"Key": BUCKET_TAG, "Values": [cluster]}
     pages = tagging.get_paginator("get_resources").paginate(TagFilters=[tag], ResourceTypeFilters=["s3"])
-    for arn in pages.search("ResourceTagMappingList[].ResourceARN"):
-        bucket = arn.rpartition(":")[2]
-        with suppress(s3.exceptions.NoSuchBucket):  # AWS lists a deleted bucket for a while
-            objects = s3.list_objects_v2(Bucket=bucket, Delimiter="/").get("Contents", ())
-            if times := [stored["LastModified"] for stored in objects if stored["Key"] in LISTED_KINDS]:
-                yield max(times).astimezone(UTC).isoformat(timespec="seconds"), bucket
+    try:
+        return {arn.rpartition(":")[2] for arn in pages.search("ResourceTagMappingList[].ResourceARN")}
+    except (BotoCoreError, ClientError):
+        return set()
+
+
+def _read_bucket(s3: S3Client, name: str) -> _Bucket | None:
+    """Return None if the bucket has no snapshot. AWS still lists a deleted bucket's tags for a while."""
+    try:
+        objects = s3.list_objects_v2(Bucket=name, Delimiter="/").get("Contents", ())
+    except ClientError as error:
+        return None if error_code(error) == "NoSuchBucket" else _Bucket(name)
+    except BotoCoreError:
+        return _Bucket(name)
+
+    snapshots = [stored for stored in objects if stored["Key"] in LISTED_KINDS]
+    if not snapshots:
+        return None
+    newest = max(snapshots, key=lambda stored: stored["LastModified"])
+    return _Bucket(name, newest["LastModified"].astimezone(UTC).isoformat(), newest["Size"])
+
+
+def _describe(bucket: _Bucket, cluster: str, target: str) -> str:
+    content = "which could not be listed"
+    if bucket.newest_time:  # the size exposes the bucket of a cluster that never had the data
+        content = f"whose newest snapshot is from {to_minute(bucket.newest_time)} ({decimal(bucket.newest_bytes)})"
+    return (
+        f"{cluster} has an earlier bucket, {content}. To replace all data of {target} with its newest snapshot:\n"
+        f"  etcd-aws restore {target} --from s3://{bucket.name}"
+    )

@@ -41,7 +41,7 @@ class FakeBuckets:
             has never had versioning.
         page_size: How many versions a paginator returns at once.
         listed_pages: How many pages of versions the paginators have returned.
-        delete_markers: The keys whose versions are all listed as noncurrent.
+        delete_markers: In each bucket, the keys that were deleted after their last version was stored.
     """
 
     def __init__(self, clock):
@@ -50,7 +50,7 @@ class FakeBuckets:
         self.versioning: dict[str, str | None] = defaultdict(lambda: "Enabled")
         self.page_size = 1000
         self.listed_pages = 0
-        self.delete_markers = set[str]()
+        self.delete_markers: dict[str, set[str]] = defaultdict(set)
         self._uploads = Counter[str]()
 
     def create_bucket(self, **request):
@@ -70,7 +70,16 @@ class FakeBuckets:
             self.objects[bucket][:] = [old for old in self.objects[bucket] if (old.key, old.version) != (key, version)]
         stored = StoredObject(key, version, stored_at, content, dict(metadata), tagging)
         self.objects[bucket].append(stored)
+        self.delete_markers[bucket].discard(key)
         return stored
+
+    def delete_object(self, **request):
+        """Hide an object behind a marker. Unless versioning is enabled, its version "null" is lost."""
+        bucket, key = request["Bucket"], request["Key"]
+        if self.versioning[bucket] != "Enabled":
+            self.objects[bucket][:] = [old for old in self.objects[bucket] if (old.key, old.version) != (key, "null")]
+        if self.versioning[bucket]:
+            self.delete_markers[bucket].add(key)
 
     copy_object = create_multipart_upload = None  # only boto3's own transfers call these
 
@@ -134,11 +143,14 @@ class FakeBuckets:
             }
             for stored in self._matching(request)
         ]
-        seen_keys = set(self.delete_markers)
+        deleted_keys = [
+            key for key in self.delete_markers[request["Bucket"]] if key.startswith(request.get("Prefix", ""))
+        ]
+        seen_keys = set(deleted_keys)
         for version in versions:
             version["IsLatest"] = version["Key"] not in seen_keys
             seen_keys.add(version["Key"])
-        return {"Versions": versions[: request.get("MaxKeys")]}
+        return {"Versions": versions[: request.get("MaxKeys")], "DeleteMarkers": [{"Key": key} for key in deleted_keys]}
 
     def list_objects_v2(self, **request):
         newest_by_key = {stored.key: stored for stored in reversed(self._matching(request))}
@@ -152,10 +164,12 @@ class FakeBuckets:
         return SimpleNamespace(paginate=lambda **request: [getattr(self, call)(**request)])
 
     def _pages_of_versions(self, **request):
-        versions = self.list_object_versions(**request).get("Versions", [])
+        listing = self.list_object_versions(**request)
+        versions = listing.get("Versions", [])
         for start in range(0, len(versions) or 1, self.page_size):
             self.listed_pages += 1
-            yield {"Versions": versions[start : start + self.page_size]}
+            markers = [] if start else listing.get("DeleteMarkers", [])
+            yield {"Versions": versions[start : start + self.page_size], "DeleteMarkers": markers}
 
     def _matching(self, request):
         """Return the versions with a prefix in S3's order: by key, and the newest version of a key first."""

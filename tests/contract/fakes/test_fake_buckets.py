@@ -11,6 +11,7 @@ from botocore.exceptions import ClientError
 from etcd_aws_cluster.buckets.chain import Segment
 from etcd_aws_cluster.buckets.changes import ChangeBucket
 from etcd_aws_cluster.buckets.metadata import Owner
+from etcd_aws_cluster.buckets.named import NamedSnapshots
 from etcd_aws_cluster.buckets.snapshots import SnapshotBucket
 from etcd_aws_cluster.core.errors import AwsError
 from tests.fakes.fake_buckets import FakeBuckets
@@ -93,6 +94,27 @@ def test_a_copy_has_the_chosen_version_and_new_metadata(s3, tmp_path):
     assert s3.get_object(**copy, Range="bytes=1-99")["Body"].read() == b"ld"
     with pytest.raises(ClientError, match="InvalidRange"):
         s3.get_object(**source, Range="bytes=0-99")
+
+
+@pytest.mark.parametrize("has_versioning", [True, False])
+def test_a_deleted_name_is_not_found_and_leaves_a_marker_only_with_versioning(s3, has_versioning):
+    bucket = f"named-{has_versioning}".lower()
+    s3.create_bucket(Bucket=bucket)
+    if has_versioning:
+        set_versioning(s3, bucket, "Enabled")
+    backups = SnapshotBucket(s3, bucket, Owner("orders"))
+    named = NamedSnapshots(backups)
+    s3.upload_fileobj(io.BytesIO(b"data"), bucket, "manual.db", ExtraArgs={"Metadata": {"owner": "orders"}})
+
+    copy = named.add(backups.list()[0], "golden")
+    assert named.find("golden") == [copy]
+    assert b"".join(backups.chunks(copy)) == b"data"
+
+    s3.delete_object(Bucket=bucket, Key=copy["key"])
+    assert named.find("golden") == []
+    assert backups.list_keys([copy["key"]]) == [copy] * has_versioning
+    markers = s3.list_object_versions(Bucket=bucket).get("DeleteMarkers", [])
+    assert [marker["Key"] for marker in markers] == [copy["key"]] * has_versioning
 
 
 def set_versioning(s3, bucket, status):

@@ -31,8 +31,8 @@ def test_the_report_of_the_snapshots_has_each_declared_key():
 
     report = last_backup(lambda: (snapshot, snapshot))
 
-    # test_backups.py has a bucket without versioning.
-    assert missing_keys(report, payloads.BackupReport) == {"bucket_without_versioning"}
+    # test_backups.py has the keys that name the bucket.
+    assert missing_keys(report, payloads.BackupReport) == {"bucket", "bucket_without_versioning"}
 
 
 def test_the_report_of_the_continuous_backup_has_each_declared_key():

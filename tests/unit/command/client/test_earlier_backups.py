@@ -4,10 +4,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from etcd_aws.client.earlier_backups import describe_earlier_backups
+from etcd_aws.client.clusters import not_found_message
+from etcd_aws.client.earlier_backups import EXPLAIN_DESTROYED_CLUSTER, describe_earlier_backups, describe_predecessor
+from etcd_aws.client.status import parse_status
 from tests.fakes.fake_session import FakeSession, aws_error
-
-DAY_BY_BUCKET = {"first": 1, "in-use": 20, "deleted": None, "second": 10}
+from tests.support.statuses import status
+from tests.world import formed
 
 
 @pytest.fixture(autouse=True)
@@ -15,24 +17,72 @@ def _no_earlier_buckets():
     """Overrides the fixture that hides all buckets."""
 
 
-def respond(operation, request):
-    if operation.name == "GetResources":
-        assert request["TagFilters"] == [{"Key": "etcd-aws-cluster-snapshots", "Values": ["orders"]}]
-        return {"ResourceTagMappingList": [{"ResourceARN": f"arn:aws:s3:::{name}"} for name in DAY_BY_BUCKET]}
-    day = DAY_BY_BUCKET[request["Bucket"]]
-    if day is None:
-        raise aws_error("NoSuchBucket", 404)
-    return {"Contents": [{"Key": "last.db", "LastModified": datetime(2026, 1, day, tzinfo=UTC)}]}
+def region(buckets, *, denied=()):
+    """Return a session without groups or parameters. Each bucket has the day of its snapshot, or an error's code."""
+
+    def respond(operation, request):
+        if operation.name in denied:
+            raise aws_error("AccessDeniedException", 400)
+        if operation.name == "GetResources":
+            assert request["TagFilters"][0]["Key"] == "etcd-aws-cluster-snapshots"
+            return {"ResourceTagMappingList": [{"ResourceARN": f"arn:aws:s3:::{name}"} for name in buckets]}
+        if operation.name != "ListObjectsV2":
+            return {"AutoScalingGroups": [], "Parameters": []}
+
+        day = buckets[request["Bucket"]]
+        if isinstance(day, str):
+            raise aws_error(day, 400)
+        stored = [{"Key": "last.db", "LastModified": datetime(2026, 1, day, tzinfo=UTC), "Size": 20_000}] if day else []
+        return {"Contents": stored}
+
+    return FakeSession(respond)
+
+
+def offered(text):
+    return [line.partition("s3://")[2] for line in (text or "").splitlines() if "s3://" in line]
 
 
 def test_each_earlier_bucket_gets_a_command_and_the_newest_comes_first():
-    text = describe_earlier_backups(FakeSession(respond), "orders", before="2026-01-15T00:00:00+00:00")
+    buckets = {"denied": "AccessDenied", "first": 1, "own": 20, "deleted": "NoSuchBucket", "second": 10, "empty": None}
 
-    assert text.splitlines()[1::2] == [f"  etcd-aws restore orders --from s3://{name}" for name in ("second", "first")]
+    text = describe_earlier_backups(region(buckets), "orders", bucket_in_use=lambda: "own", restore_into="staging")
+
+    assert offered(text) == ["second", "first", "denied"]
+    assert "2026-01-10 00:00 UTC (20.0 kB)" in text
+    assert "  etcd-aws restore staging --from s3://second" in text.splitlines()
 
 
-def test_nothing_is_said_without_the_permission():
-    def deny(_operation, _request):
-        raise aws_error("AccessDeniedException", 400)
+@pytest.mark.parametrize("denied", [(), ["DescribeParameters"]])
+def test_a_deleted_cluster_is_found_without_its_record(denied):
+    assert offered(not_found_message(region({"old": 1}, denied=denied), "orders")) == ["old"]
 
-    assert describe_earlier_backups(FakeSession(deny), "orders") == ""
+
+@pytest.mark.parametrize("session", [region({}), region({"old": 1}, denied=["GetResources"])])
+def test_the_manuals_steps_are_named_if_no_tag_is_found(session):
+    assert EXPLAIN_DESTROYED_CLUSTER in not_found_message(session, "orders")
+
+
+def new_cluster(**changes):
+    response = status(formed(3))
+    response["group"] = {"created_at": response["observed_at"]}
+    response["backup"] = {"bucket": "own"}
+    return parse_status(response | changes)
+
+
+def test_a_new_cluster_names_the_bucket_of_its_predecessor():
+    assert offered(describe_predecessor(region({"old": 1, "own": 2}), new_cluster())) == ["old"]
+
+
+def test_the_first_cluster_of_its_name_has_no_notice():
+    assert describe_predecessor(region({"own": "must not be listed"}), new_cluster()) is None
+
+
+def test_a_new_cluster_names_the_manuals_steps_if_only_its_record_shows_a_predecessor():
+    assert EXPLAIN_DESTROYED_CLUSTER in describe_predecessor(region({"own": 2}), new_cluster(restarted_empty=True))
+
+
+@pytest.mark.parametrize(
+    "changes", [{"resumed_at": "2023-11-14T22:13:20+00:00"}, {"group": {"created_at": "2020-01-01T00:00:00+00:00"}}]
+)
+def test_a_restored_or_older_cluster_has_no_notice(changes):
+    assert describe_predecessor(region({"old": 1}), new_cluster(**changes)) is None
