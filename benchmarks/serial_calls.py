@@ -1,22 +1,24 @@
-"""Prints how many calls to AWS the status function makes one after another. ``benchmarks.waits`` runs it.
+"""Prints how many calls to AWS are made one after another. ``benchmarks.waits`` runs it.
 
-It needs the function's environment variables and credentials.
+With arguments, it runs that command of ``etcd-aws``. Without any, it invokes the status function, and then needs that
+function's environment variables and credentials.
 """
 
+import sys
 import time
 from unittest.mock import Mock
 
 import botocore.handlers
 
-from etcd_aws_cluster.status import handle
+from etcd_aws.__main__ import main as etcd_aws
 
 _DELAY_S = 0.5
 """So much longer than a call in the lab that calls which could overlap do."""
 
 
-def main() -> None:
-    """Invoke the function twice, and print the longest chain of calls in the second invocation, which is warm."""
-    calls = []
+def main(arguments: list[str]) -> None:
+    """Print the longest chain of calls. The status function is invoked twice, so that it is warm."""
+    calls: list[tuple[float, float]] = []
 
     def delay(**_: object) -> None:
         began = time.monotonic()
@@ -24,11 +26,12 @@ def main() -> None:
         calls.append((time.monotonic(), began))
 
     botocore.handlers.BUILTIN_HANDLERS.append(("before-send", delay))
-    for _ in range(2):
+    if arguments:
+        etcd_aws(arguments)
+    else:
+        _invoke_status()
         calls.clear()
-        status = handle({}, Mock())
-        if not status or not status["healthy_voters"]:
-            raise RuntimeError("the function has found no healthy member")
+        _invoke_status()
 
     chain_length = 0
     chain_end = 0.0
@@ -36,8 +39,16 @@ def main() -> None:
         if began >= chain_end:
             chain_length += 1
             chain_end = ended
-    print(chain_length)
+    print(chain_length, flush=True)
+
+
+def _invoke_status() -> None:
+    from etcd_aws_cluster.status import handle  # noqa: PLC0415 - a command does without the functions' packages
+
+    status = handle({}, Mock())
+    if not status or not status["healthy_voters"]:
+        raise RuntimeError("the function has found no healthy member")
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1:])

@@ -4,34 +4,28 @@ from __future__ import annotations
 
 import argparse
 import json
-import os
 import shlex
-import subprocess
 import sys
 import tempfile
-import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 from benchmarks.deployed import Deployed
 from benchmarks.results import Results
+from benchmarks.shell import BOTO3, ETCD_AWS, Shell
 from etcd_aws_cluster.api.names import status_name
 from etcd_aws_cluster.api.snapshots import DAILY, HOURLY, MANUAL
 from lab import Lab
-from lab.deployment import aws_environment
-from lab.environment import project_home
 from lab.kv import Kv
-from lab.paths import CACHE, ROOT, LabError
+from lab.paths import CACHE, ROOT
 from lab.settings import OPERATOR_ROLE
 from lab.setup import cdk_command
 from tests.contract.gateway import b64
 
 _OURS, _FLOOR, _RATIO = "processor time, s", "floor, s", "ratio"
 _ROUNDS: Final = 5
-_ETCD_AWS: Final = (sys.executable, "-m", "etcd_aws")
-_BOTO3: Final = (sys.executable, "-c", "import boto3; boto3.client('lambda')")
 _VPC_APP: Final = """
 import aws_cdk
 from aws_cdk import aws_ec2
@@ -70,51 +64,6 @@ _COMMANDS: Final = (
 )
 
 
-class Cost(NamedTuple):
-    """What a program has taken. The processor time includes its children."""
-
-    elapsed_s: float
-    processor_s: float
-    output: str
-
-
-class Shell:
-    """Runs programs as a user would, without the lab's tuning of Python and CDK."""
-
-    def __init__(self, lab: Lab, folder: Path) -> None:
-        self._folder = folder
-        credentials = {name: value for name, value in lab.operator_environment().items() if name.startswith("AWS_")}
-        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("CDK_", "PYTHON"))}
-        self._environment = {
-            **inherited,
-            **project_home(),
-            **aws_environment(lab.state.aws_endpoint),
-            **credentials,
-            "CDK_DISABLE_CLI_TELEMETRY": "true",
-        }
-
-    def run(self, command: Sequence[str], subfolder: str = "", variables: Mapping[str, str] | None = None) -> Cost:
-        """Run a program, and fail if it fails."""
-        environment = {**self._environment, **(variables or {})}
-        with tempfile.TemporaryFile("w+") as output:
-            began = time.monotonic()
-            with subprocess.Popen(
-                command,
-                cwd=self._folder / subfolder,
-                env=environment,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=output,
-            ) as process:
-                _, status, usage = os.wait4(process.pid, 0)
-            elapsed_s = time.monotonic() - began
-            output.seek(0)
-            cost = Cost(elapsed_s, usage.ru_utime + usage.ru_stime, output.read())
-        if status:
-            raise LabError(f"{shlex.join(command)} has failed:\n{cost.output}")
-        return cost
-
-
 def measure_targets(lab: Lab, folder: Path) -> str:
     """Return the table of the everyday commands beside their floors."""
     flags = json.loads((ROOT / "cdk.json").read_bytes())["context"]
@@ -129,11 +78,11 @@ def measure_targets(lab: Lab, folder: Path) -> str:
     rows: Mapping[str, tuple[Sequence[str], Sequence[str]]] = {
         "`cdk synth`": (synth, synth),
         "`etcd-aws template`": (
-            [*_ETCD_AWS, "template", "other", "--settings", "etcd.json"],
+            [*ETCD_AWS, "template", "other", "--settings", "etcd.json"],
             [sys.executable, "app.py"],
         ),
-        "`etcd-aws status`": ([*_ETCD_AWS, "status", "etcd"], _BOTO3),
-        "`etcd-aws list`": ([*_ETCD_AWS, "list"], _BOTO3),
+        "`etcd-aws status`": ([*ETCD_AWS, "status", "etcd"], BOTO3),
+        "`etcd-aws list`": ([*ETCD_AWS, "list"], BOTO3),
     }
     shell = Shell(lab, folder)
     results = Results(_OURS, _FLOOR, _RATIO)
@@ -201,7 +150,7 @@ def measure_commands(lab: Lab, folder: Path, results: Results, size: str) -> Non
     shell = Shell(lab, folder)
     for command in _COMMANDS:
         arguments = command.format(mistake=mistake).split()
-        cost = shell.run([*_ETCD_AWS, *arguments])
+        cost = shell.run([*ETCD_AWS, *arguments])
         row = " ".join([arguments[0], *(flag for flag in arguments if flag in {"--list", "--out"})])
         results.add(f"`{row}`", f"{size}: elapsed, s", cost.elapsed_s)
         results.add(f"`{row}`", f"{size}: processor, s", cost.processor_s)

@@ -100,6 +100,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "_put_bucket_tagging",
         "_qp",
         "_resolve_sse_write_headers",
+        "_upload_part_copy",
     ),
     "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies", "_secrets"),
     "ministack.services.sns": ("_topics",),

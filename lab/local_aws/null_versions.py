@@ -25,10 +25,11 @@ _SOURCE_HEADER: Final = "x-amz-copy-source"
 
 
 def install() -> None:
-    """Put the version ``null`` into MiniStack's GetObject, HeadObject and CopyObject."""
+    """Put the version ``null`` into MiniStack's GetObject, HeadObject, CopyObject and UploadPartCopy."""
     s3._get_object = _with_null_version(s3._get_object)
     s3._head_object = _with_null_version(s3._head_object)
     s3._copy_object = _with_null_source(s3._copy_object)
+    s3._upload_part_copy = _with_null_source(s3._upload_part_copy)
 
 
 def _with_null_version(read: Callable[..., Any]) -> Callable[..., Any]:
@@ -47,12 +48,13 @@ def _with_null_version(read: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _with_null_source(copy: Callable[..., Any]) -> Callable[..., Any]:
-    def copy_object(bucket: str, key: str, headers: dict[str, str]) -> Any:  # noqa: ANN401
+    def copy_object(*arguments: Any) -> Any:  # noqa: ANN401
+        *others, headers = arguments
         path, _, query = headers.get(_SOURCE_HEADER, "").partition("?")
         source_bucket, _, source_key = unquote(path).lstrip("/").partition("/")
         has_versions = bool(s3._object_versions.get((source_bucket, source_key)))
         if query == f"versionId={_NULL}" and not has_versions:
             headers = headers | {_SOURCE_HEADER: path}
-        return copy(bucket, key, headers)
+        return copy(*others, headers)
 
     return copy_object

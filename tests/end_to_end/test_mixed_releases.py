@@ -1,22 +1,26 @@
 """A command and a stack work together if they are at most one release apart. An older stack is refused."""
 
+import json
 import os
 import shutil
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from etcd_aws_cluster.api.backup_operations import TakeSnapshotIfDue
 from lab import Lab
 from lab.deployment import aws_environment
 from lab.paths import ROOT
-from tests.support.lab_harness import SETTLE_S, LabHarness
+from tests.support.lab_harness import SETTLE_S, LabHarness, wait_for_first_snapshot
 from tests.support.released_stacks import RELEASED_STACKS, run_command
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(900)]
 
 ONE_MEMBER = {"etcd:size": "1"}  # each restore replaces all instances
+HOURLY_RUN = TakeSnapshotIfDue(is_quick=False).event()
 
 
 def delete_all_parameters(lab):
@@ -51,6 +55,43 @@ def test_the_last_release_and_this_one_operate_each_other(older, tmp_path):
         delete_all_parameters(lab)
         run_command(lab, command, "restore", "--yes")
         assert lab.etcdctl.run("get", "/order", "--print-value-only").strip() == "kept"
+
+
+def test_the_command_of_0_20_0_never_takes_a_saved_name_for_the_newest_data(tmp_path):
+    """That command imports a bucket's last object, and the upgrade stores old snapshots again."""
+    release = tmp_path / "release"
+    settings = replace(RELEASED_STACKS["newest"], version="0.20.0").check_out(release) | ONE_MEMBER
+
+    def import_newest():
+        run_command(lab, release, "restore", f"--from=s3://{lab.backup_bucket()}", "--yes", "--again")
+        return lab.etcdctl.run("get", "/order", "--print-value-only").strip()
+
+    def has_saved_the_name():
+        return "named/etcd/golden/" in run_command(lab, ROOT, "backup", "--list")
+
+    with Lab(tmp_path / "lab") as lab:
+        lab.hold_backup_schedules()
+        lab.use_sources(release)
+        lab.deploy(settings)
+        LabHarness(lab).settle(1)
+        lab.etcdctl.run("put", "/order", "golden")
+        run_command(lab, release, "backup", "--name", "golden")
+        lab.etcdctl.run("put", "/order", "newest")
+        run_command(lab, release, "stop", "--yes")
+
+        lab.use_sources(ROOT)
+        lab.deploy(settings)
+        assert not has_saved_the_name()
+        assert import_newest() == "newest"
+
+        # The controller requests this run after a start. The schedule repeats it if that request was lost.
+        wait_for_first_snapshot(lab)
+        lab.client("lambda").invoke(FunctionName="etcd-backup-etcd", Payload=json.dumps(HOURLY_RUN))
+        assert has_saved_the_name()
+        assert import_newest() == "newest"
+
+        run_command(lab, release, "restore", "name=golden", "--yes")
+        assert lab.etcdctl.run("get", "/order", "--print-value-only").strip() == "golden"
 
 
 @pytest.fixture

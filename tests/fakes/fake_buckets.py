@@ -12,6 +12,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 from botocore.exceptions import ClientError
+from botocore.hooks import HierarchicalEmitter
 from botocore.response import StreamingBody
 
 
@@ -51,6 +52,7 @@ class FakeBuckets:
         self.page_size = 1000
         self.listed_pages = 0
         self.delete_markers: dict[str, set[str]] = defaultdict(set)
+        self.meta = SimpleNamespace(events=HierarchicalEmitter())
         self._uploads = Counter[str]()
 
     def create_bucket(self, **request):
@@ -108,17 +110,18 @@ class FakeBuckets:
 
         replaces_metadata = arguments.get("MetadataDirective") == "REPLACE"
         metadata = arguments["Metadata"] if replaces_metadata else stored.metadata
-        self.add(bucket, key, stored.content, metadata)
+        request = {"Key": key}
+        self.meta.events.emit("provide-client-params.s3.CopyObject", params=request)
+        self.add(bucket, key, stored.content, metadata, request.get("Tagging", ""))
 
     def get_object(self, **request):
-        stored = self._find(request, "GetObject", "NoSuchKey")
-        content = stored.content
+        content = self._find(request, "GetObject", "NoSuchKey").content
         if "Range" in request:
             first, last = map(int, request["Range"].removeprefix("bytes=").split("-"))
             if first >= len(content):
                 raise ClientError({"Error": {"Code": "InvalidRange"}}, "GetObject")
             content = content[first : last + 1]
-        return {"Body": StreamingBody(io.BytesIO(content), len(content)), "Metadata": stored.metadata}
+        return {"Body": StreamingBody(io.BytesIO(content), len(content))}
 
     def head_object(self, **request):
         stored = self._find(request, "HeadObject", "404")

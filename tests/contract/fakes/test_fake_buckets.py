@@ -96,19 +96,21 @@ def test_a_copy_has_the_chosen_version_and_new_metadata(s3, tmp_path):
         s3.get_object(**source, Range="bytes=0-99")
 
 
+@pytest.mark.parametrize("size", [4, 9 * 1024**2], ids=["at once", "in parts"])
 @pytest.mark.parametrize("has_versioning", [True, False])
-def test_a_deleted_name_is_not_found_and_leaves_a_marker_only_with_versioning(s3, has_versioning):
-    bucket = f"named-{has_versioning}".lower()
+def test_a_deleted_name_is_not_found_and_leaves_a_marker_only_with_versioning(s3, has_versioning, size):
+    bucket = f"named-{has_versioning}-{size}".lower()
+    content = bytes(size)
     s3.create_bucket(Bucket=bucket)
     if has_versioning:
         set_versioning(s3, bucket, "Enabled")
     backups = SnapshotBucket(s3, bucket, Owner("orders"))
     named = NamedSnapshots(backups)
-    s3.upload_fileobj(io.BytesIO(b"data"), bucket, "manual.db", ExtraArgs={"Metadata": {"owner": "orders"}})
+    s3.upload_fileobj(io.BytesIO(content), bucket, "manual.db", ExtraArgs={"Metadata": {"owner": "orders"}})
 
     copy = named.add(backups.list()[0], "golden")
     assert named.find("golden") == [copy]
-    assert b"".join(backups.chunks(copy)) == b"data"
+    assert b"".join(backups.chunks(copy)) == content
 
     s3.delete_object(Bucket=bucket, Key=copy["key"])
     assert named.find("golden") == []
