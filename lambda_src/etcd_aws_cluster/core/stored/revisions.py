@@ -7,10 +7,17 @@ A cluster's *lead* is how far its revision may be ahead of that clock.
 
 SHORT_BELOW = 10**14
 """Revisions stay below this limit if possible, because Lua's JSON library writes numbers with only 14 digits."""
+_MIN_RESTORED_REVISION = 10**12
+"""The revision clock had passed this number before the first release."""
 _EPOCH = 1_735_689_600  # 2025-01-01. The clock has 14 digits until 2056
 _REVISIONS_PER_SECOND = 100_000
 _MARGIN = 10**9
 """Covers the writes that another cluster has made since its snapshot. etcd's documentation recommends this number."""
+
+
+def has_started_empty(revision: int) -> bool:
+    """Whether the cluster with this revision has counted from 1, and so has reused the numbers of earlier clusters."""
+    return revision < _MIN_RESTORED_REVISION
 
 
 def lead_of(revision: int, at: float) -> int:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import random
+from dataclasses import replace
 
 import pytest
 
+from etcd_aws_cluster.api.restore import Phase, RestoreProgress
 from etcd_aws_cluster.backup.continuous.restore_points import RestorePoints
 from etcd_aws_cluster.backup.continuous.verify import verify
 from etcd_aws_cluster.core.errors import EtcdError, SnapshotError
-from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberId
+from etcd_aws_cluster.core.facts.model import ClusterId, EtcdAlarm, MemberId
+from etcd_aws_cluster.core.stored.stage import adopt
 from tests.contract.backed_up import BackedUpMember, each_etcd
 from tests.contract.gateway import ALL_KEYS, b64
 from tests.support.real_etcd import V3, eventually
@@ -117,6 +120,42 @@ def test_any_revision_is_restored_also_of_a_cluster_that_was_restored_before(clu
     cluster.restore(cluster.points.of_revision(revisions[1]))
 
     assert [each["value"] for each in cluster.data()] == [b64(b"right")]
+
+
+@pytest.mark.parametrize("key", ["hourly.db", "replaced.db"])
+@pytest.mark.parametrize("discarded_writes", [5, 20], ids=["fewer revisions", "more revisions"])
+def test_a_revision_selects_no_data_from_before_an_empty_start(
+    cluster: BackedUpMember, key: str, discarded_writes: int
+) -> None:
+    """``restore``, ``backup --out`` and ``restore-keys`` all request this selection."""
+    for _ in range(discarded_writes):
+        cluster.put(b"key", b"discarded")
+    cluster.snapshot(key)
+    cluster.wait_for_next_second()
+    cluster.start_empty()
+    revisions = [cluster.put(b"key", b"right") for _ in range(10)]
+    cluster.call("/kv/compaction", revision=str(revisions[3]), physical=True)
+    snapshot = cluster.snapshot("hourly.db")
+
+    assert cluster.points.select({"revision": revisions[4]}).base.snapshot["version"] == snapshot["version"]
+    with pytest.raises(SnapshotError, match=r"no backup has revision .* by its time or its name"):
+        cluster.points.select({"revision": revisions[2]})
+
+
+def test_a_revision_selects_nothing_until_a_cluster_that_may_have_started_empty_has_a_snapshot(
+    cluster: BackedUpMember,
+) -> None:
+    revision = cluster.put(b"key", b"discarded")
+    cluster.snapshot()
+    record = adopt(ClusterId(1), group_arn="arn", now=0)
+    cluster.backups.owner = cluster.backups.owner._replace(record=lambda: record)
+
+    with pytest.raises(SnapshotError, match="has no snapshot yet"):
+        cluster.points.select({"revision": revision})
+
+    progress = RestoreProgress(id="1", phase=Phase.DONE, requested_at=0, generation=record.generation)
+    record = replace(record, restore_progress=progress)
+    assert cluster.points.select({"revision": revision}).revision == revision
 
 
 @pytest.mark.parametrize("key", ["manual.db", "replaced.db"])
