@@ -18,6 +18,7 @@ from ..api.snapshots import name_of
 from ..buckets.chain import Segment
 from ..buckets.snapshots import as_time
 from ..core.errors import ClusterError, EtcdError
+from ..core.stored.revisions import has_started_empty
 from ..snapshot.mvcc import Database
 from .backup_index import BackupIndex, Position
 from .events import Event, Listing, events_across_gap
@@ -44,6 +45,7 @@ class Timeline:
     Attributes:
         position: How far back the search has got. All later changes have been yielded.
         notes: Warnings about changes that may be missing.
+        gaps: The revisions whose changes may be missing.
         is_listing: Whether the next changes come from listings, which keep a member busy.
         lacks_snapshot: Whether those listings are slow, and no snapshot is new enough to replace them.
         end_of_discarded_data: Where the previous cluster's backups end, if the search has reached a cluster that
@@ -68,6 +70,7 @@ class Timeline:
         self._can_snapshot_replace_listings = True
         self.position = present  # how far back the search has got
         self.notes: list[str] = []
+        self.gaps: list[range] = []
         self.is_listing = False  # whether changes are being found by listing a member's keys
         self.lacks_snapshot = False
         self.end_of_discarded_data: Position | None = None  # the last backup before the cluster started empty
@@ -101,7 +104,8 @@ class Timeline:
             earlier = self._index.last_backup_before(self.position)
             if earlier is None:
                 return
-            if earlier.revision >= self.position.revision:  # this cluster started empty, and reused those revisions
+            is_first_cluster = earlier.cluster != self.position.cluster and has_started_empty(self.position.revision)
+            if is_first_cluster or earlier.revision >= self.position.revision:  # its revisions were used again
                 self.end_of_discarded_data = earlier
                 return
             yield self._cross_gap(earlier, self._keys_after_gap(history))
@@ -132,6 +136,7 @@ class Timeline:
                     events = downloads.popleft().result()
                 except ClusterError as error:
                     self._note_gap(f"Some changes cannot be read from the continuous backup: {error}")
+                    self.gaps.append(range(segment.after + 1, self.position.revision + 1))
                     events = []
                 yield self._move_to(segment.after, events)  # the revision before the file's first change
 
@@ -286,6 +291,11 @@ class Timeline:
             events = [event for event in differences if event.revision <= later.revision]
             were_keys_compared = True
 
+        is_unchanged_by_restore = earlier.cluster != later.cluster and were_keys_compared and not events
+        if is_unchanged_by_restore:
+            return ()
+
+        self.gaps.append(range(self.position.revision + 1, later.revision + 1))
         gap = f"revisions {self.position.revision + 1} to {later.revision}"
         when = f"after {as_time(earlier.time)}"
         if earlier.cluster != later.cluster:  # a restore or a start gives the cluster a new ID
@@ -293,7 +303,7 @@ class Timeline:
                 self._note_gap(
                     f"The cluster was restored or started {when}, which may have caused the changes listed for {gap}."
                 )
-            elif not were_keys_compared:
+            else:
                 self._note_gap(
                     f"The cluster was restored or started {when}. No backup shows whether that changed any keys."
                 )

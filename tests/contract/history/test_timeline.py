@@ -110,15 +110,15 @@ def test_a_snapshot_with_too_many_events_is_read_in_parts(cluster, monkeypatch):
     assert found == [revisions[:1:-1], revisions[1::-1]]
 
 
-def test_discarded_data_is_searched_only_on_request_because_its_revisions_were_used_again(cluster):
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_discarded_data_is_searched_only_on_request_because_its_revisions_were_used_again(cluster, is_compacted):
     cluster.put(b"/app/discarded")
     cluster.snapshot()
-    cluster.hosts.kill(cluster.name)
     cluster.wait_for_next_second()
-    cluster.name = "empty"
-    cluster.start()
-    for _ in range(3):
-        cluster.put(b"/other")
+    cluster.start_empty()
+    revisions = [cluster.put(b"/other") for _ in range(3)]
+    if is_compacted:  # the history then begins above the discarded revisions
+        cluster.call("/kv/compaction", revision=str(revisions[-1]), physical=True)
 
     present, discarded = search_pages(cluster, "/app/")
 
