@@ -73,3 +73,11 @@ def shortage_warning(shortage: SpaceShortage) -> str:
         f"{decimal(shortage['max_needed_bytes'])}, and etcd's database has room for {decimal(shortage['free_bytes'])}. "
         "If they do not fit, the restore stops with keys missing, and clients may soon fill the rest of the database."
     )
+
+
+def newer_keys_hint(cluster: str, replaced: str) -> str:
+    """Return how to get keys back that a restore of the whole cluster has reverted, given its final snapshot."""
+    return (
+        "If the restore has reverted another application's keys too, get its newer keys back by their prefix:\n"
+        f"  etcd-aws restore-keys {cluster} PREFIX --prefix --at {replaced}"
+    )
