@@ -1,8 +1,10 @@
-"""The CDK app for the client stack: two functions in the cluster's VPC, and the operator's permissions."""
+"""The CDK app for the client stack: two functions in the cluster's VPC, and the permissions of two people."""
 
 import json
 import os
+import tempfile
 from collections.abc import Mapping, Sequence
+from typing import cast
 
 import aws_cdk as cdk
 from aws_cdk import aws_ec2 as ec2
@@ -11,11 +13,12 @@ from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_secretsmanager as secretsmanager
 from constructs import Construct
 
-from acceptance.names import CLIENT_ROLE, CLIENT_STACK, CLIENT_USER, EXAMPLE_USER, OPERATOR_ROLE
+from acceptance.names import CLIENT_ROLE, CLIENT_STACK, CLIENT_USER, COLLEAGUE_ROLE, EXAMPLE_USER, OPERATOR_ROLE, STACK
 from acceptance.workspace import ROOT
 from etcd_aws_cdk.parts.connect import connect_statements
 from etcd_aws_cdk.settings.model import Settings
 from etcd_aws_cdk.settings.rules import read_settings
+from etcd_aws_cdk.stack import EtcdCluster, EtcdClusterStack
 from etcd_aws_cdk.support.bundling import SOURCES, function_code
 from etcd_aws_cdk.support.functions import make_function
 from etcd_aws_cluster.api.clients import user_secret_name
@@ -80,6 +83,11 @@ class ClientStack(cdk.Stack):
         self._add_client(settings, vpc, security_groups)
         self._add_example(settings, vpc, security_groups)
         self._allow_operator(settings.cluster_name, outputs["BackupBucket"])
+
+    def add_colleague(self, cluster: EtcdCluster) -> None:
+        """Add a role with ``grant_status``. From another stack, that grant has to predict the log group's name."""
+        role = iam.Role(self, "Colleague", role_name=COLLEAGUE_ROLE, assumed_by=iam.AccountRootPrincipal())
+        cluster.grant_status(role)
 
     def _add_client(self, settings: Settings, vpc: ec2.IVpc, security_groups: Sequence[ec2.ISecurityGroup]) -> None:
         cluster = settings.cluster_name
@@ -163,5 +171,9 @@ if __name__ == "__main__":
     settings = read_settings(app.node.get_all_context())
     cluster_outputs = json.loads(app.node.get_context("cluster"))
     env = cdk.Environment(account=os.environ["CDK_DEFAULT_ACCOUNT"], region=os.environ["CDK_DEFAULT_REGION"])
-    ClientStack(app, settings, cluster_outputs, env)
-    app.synth()
+    client_stack = ClientStack(app, settings, cluster_outputs, env)
+
+    with tempfile.TemporaryDirectory() as folder:  # the cluster is in an app of its own, so that cdk does not deploy it
+        cluster_stack = EtcdClusterStack(cdk.App(auto_synth=False, outdir=folder), STACK, settings=settings, env=env)
+        client_stack.add_colleague(cast("EtcdCluster", cluster_stack.node.default_child))
+        app.synth()

@@ -28,6 +28,8 @@ HOME_STACKS = (STACK, PLAIN_STACK, PROBE_NAME, CLIENT_STACK, ROLES_STACK, KEY_ST
 
 CLIENT_ROLE = f"{CLUSTER}-client"
 OPERATOR_ROLE = f"{CLUSTER}-operator"
+COLLEAGUE_ROLE = f"{CLUSTER}-colleague"
+"""It has only the permissions of ``grant_status``."""
 
 CLIENT_USER = "acceptance"
 EXAMPLE_USER = "shop"

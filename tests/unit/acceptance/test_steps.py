@@ -32,7 +32,10 @@ def test_it_goes_on_after_a_failed_step_if_the_cluster_is_healthy_again(run):
 
 def test_without_a_healthy_cluster_it_still_lists_the_alarms_and_deletes_everything(run, tmp_path):
     code, ran = run(refresh=TimeoutError(), recover=TimeoutError())
-    assert (code, ran[ran.index("recover") + 1 :]) == (1, ["list_alarms", "page_for_a_repair", "destroy", "clean_up"])
+    assert (code, ran[ran.index("recover") + 1 :]) == (
+        1,
+        ["list_alarms", "page_for_a_repair", "destroy", "find_the_backups", "clean_up"],
+    )
     assert "skipped              patch\n" in (tmp_path / "report.txt").read_text()
 
 
