@@ -14,7 +14,7 @@ from tests.infra.parts.declared_clients import SHOP, template_of
 from tests.infra.permissions import ACCOUNT, REGION, IamCall, Policies
 from tests.infra.protected import KEY
 from tests.support.manual_policies import policy_in
-from tests.support.templates import HTTPS, function, properties_of, synthesize, text
+from tests.support.templates import HTTPS, SOMEWHERE, function, make_app, properties_of, synthesize, text
 
 
 def test_the_status_function_can_read_the_declared_clients():
@@ -120,6 +120,40 @@ def test_the_operator_can_get_grant_status_without_a_dependency_cycle(stack, is_
         True,
         False,
     )
+
+
+def nested_name(parent, logical_id):
+    """Name a nested stack as CloudFormation does. Both parts share 85 characters, and keep at least 43 and 42."""
+    parent = parent[: max(43, 85 - len(logical_id))]
+    return f"{parent}-{logical_id[: 85 - len(parent)]}-1G8GRB50HLVGO"
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        ["Production-PlatformStack", "Coordination"],
+        ["Production-PlatformStack-OfTheCompanysOnlineShopInEurope", "Coordination"],
+        ["Shop", "Data", "Etcd"],
+        ["Production-PlatformStack", "Data", "Coordination", "Etcd"],
+    ],
+    ids="/".join,
+)
+def test_grant_status_covers_the_log_of_a_nested_stack_whose_name_is_cut(names):
+    app = make_app()
+    people = Stack(app, "People", env=SOMEWHERE)
+    stack_name, *nested_ids = names
+    scope = Stack(app, stack_name, env=SOMEWHERE)
+    for construct_id in nested_ids:
+        parent, scope = scope, NestedStack(scope, construct_id)
+        stack_name = nested_name(stack_name, parent.resolve(scope.nested_stack_resource.logical_id))
+
+    EtcdCluster(scope, "orders").grant_status(iam.Role(people, "Colleague", assumed_by=iam.AccountRootPrincipal()))
+
+    (log_id,) = (name for name in properties_of(synthesized(scope), "AWS::Logs::LogGroup") if "Controller" in name)
+    own_log = f"arn:aws:logs:{REGION}:{ACCOUNT}:log-group:{stack_name}-{log_id}-Ab3dEf6hIj9l:log-stream:"
+    other_log = own_log.replace(stack_name, nested_name(names[0], "Sibling"))
+    calls = [IamCall("Colleague", "logs:FilterLogEvents", arn, arn == own_log) for arn in (own_log, other_log)]
+    assert Policies(synthesized(people)).mismatches(calls) == []
 
 
 def synthesized(stack):

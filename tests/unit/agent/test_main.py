@@ -20,6 +20,9 @@ from tests.unit.agent.record_responses import DENIED, LISTED
         (["--watch", "30"], "--watch 30; expected"),
         (["--cluster-name", "a b"], "CLUSTER_NAME='a b'"),
         (["--agent-deadline-s", "soon"], "AGENT_DEADLINE_S='soon'"),
+        (["--etcd-peers-keys", "seed"], "ETCD_PEERS_KEYS='seed'"),
+        (["--renew"], "unrecognized arguments: --renew"),
+        (["--user=app"], "unrecognized arguments: --user"),
     ],
 )
 def test_wrong_usage_has_its_own_exit_code(
