@@ -1,6 +1,7 @@
 """A command and a stack work together if they are at most one release apart. An older stack is refused."""
 
 import json
+import json
 import os
 import shutil
 import subprocess
@@ -30,6 +31,20 @@ def delete_all_parameters(lab):
         ssm.delete_parameter(Name=name)
 
 
+def check_that_prune_is_refused(lab):
+    """The function of 0.20.0 ignores arguments that it does not know, so it would restore a part."""
+    written = json.loads(lab.etcdctl.run("put", "/shop/a", "right", "-w", "json"))
+    lab.etcdctl.run("put", "/shop/v2/a", "copy")
+    lab.etcdctl.run("del", "/shop/a")
+
+    arguments = ["/shop/", "--prefix", "--prune", "--before", str(written["header"]["revision"] + 1), "--yes"]
+    output = run_command(lab, ROOT, "restore-keys", *arguments, exit_code=2)
+
+    assert "does not support --prune" in output
+    assert "Stored the snapshot" not in output
+    assert lab.etcdctl.run("get", "--prefix", "/shop/").split() == ["/shop/v2/a", "copy"]
+
+
 @pytest.mark.parametrize("older", ["command", "stack"])
 def test_the_last_release_and_this_one_operate_each_other(older, tmp_path):
     release = tmp_path / "release"
@@ -50,6 +65,8 @@ def test_the_last_release_and_this_one_operate_each_other(older, tmp_path):
         lab.etcdctl.run("del", "/order")
         revision = run_command(lab, command, "history", "/order").splitlines()[1].split()[0]
         run_command(lab, command, "restore-keys", "/order", "--before", revision, "--yes")
+        if older == "stack":
+            check_that_prune_is_refused(lab)
 
         run_command(lab, command, "stop", "--yes")
         delete_all_parameters(lab)
