@@ -3,8 +3,6 @@
 The checks run at synthesis, when the app is complete. Their errors stop the deployment of only that stack.
 """
 
-import json
-import re
 from collections.abc import Iterator, Mapping
 from typing import Any, cast
 
@@ -20,8 +18,6 @@ from .synthesis import at_synthesis
 _ARCHIVE_CLASSES = frozenset({"GLACIER", "DEEP_ARCHIVE"})
 """S3 returns an object of these storage classes only hours after a request to restore it."""
 _RETAINED = frozenset({CfnDeletionPolicy.RETAIN, CfnDeletionPolicy.RETAIN_EXCEPT_ON_CREATE})
-_EGRESS_TYPES = frozenset({"AWS::EC2::VPCEndpoint", "AWS::EC2::Route", "AWS::EC2::SubnetRouteTableAssociation"})
-_REFERENCE = re.compile(r'"(?:Ref|Fn::GetAtt)": \[?"(\w+)"')
 
 
 def check_lifecycle_rules(bucket: s3.Bucket, settings: Settings) -> None:
@@ -86,46 +82,6 @@ def check_removal_policies(cluster: Construct, group: Construct) -> None:
             )
 
     at_synthesis(cluster, check)
-
-
-def depend_on_egress(step: Construct) -> None:
-    """Make a step wait for the app's VPC endpoints and routes, so that a deletion removes them after the cluster.
-
-    One that waits for the step is left out, such as the endpoint of a construct that depends on the cluster.
-    """
-
-    def add_dependencies() -> None:
-        waiting = cast("CfnResource | None", step.node.default_child)
-        while waiting:  # the step, and then each nested stack around it
-            _add_egress_dependencies(waiting)
-            waiting = waiting.stack.nested_stack_resource
-
-    at_synthesis(step, add_dependencies)
-
-
-def _add_egress_dependencies(waiting: CfnResource) -> None:
-    stack, path = waiting.stack, waiting.stack.node.path
-    found = [each for each in stack.node.find_all() if isinstance(each, CfnResource) and each.stack.node.path == path]
-    resources = dict(zip(stack.resolve([each.logical_id for each in found]), found, strict=True))
-    verdicts = dict.fromkeys(_needs(waiting), False) | {stack.resolve(waiting.logical_id): True}
-
-    def would_be_cycle(name: str) -> bool:
-        if name in resources and name not in verdicts:
-            verdicts[name] = False  # until it is known, in case the app has a cycle of its own
-            needs = _needs(resources[name])
-            verdicts[name] = any(map(verdicts.get, needs)) or any(map(would_be_cycle, needs))
-        return verdicts.get(name, False)
-
-    for name, resource in resources.items():
-        if resource.cfn_resource_type in _EGRESS_TYPES and not would_be_cycle(name):
-            waiting.add_resource_dependency(resource)
-
-
-def _needs(resource: CfnResource) -> set[str]:
-    """Return the logical ids to which a resource refers, or on which it depends directly."""
-    ids = [other.logical_id for other in resource.obtain_dependencies() if isinstance(other, CfnResource)]
-    ids, properties = resource.stack.resolve([ids, resource._cfn_properties])  # noqa: SLF001
-    return {*ids, *_REFERENCE.findall(json.dumps(properties))}
 
 
 def _is_retained(resource: CfnResource) -> bool:
