@@ -6,7 +6,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from etcd_aws_cluster.api.handlers import Handler
 from etcd_aws_cluster.api.names import GROUP_LOGICAL_ID, status_name
 
 if TYPE_CHECKING:
@@ -47,10 +46,7 @@ class StackContents(NamedTuple):
         """Yield a warning for each other cluster that is deleted with the stack."""
         clusters_with_groups = set(self._physical_ids("AWS::AutoScaling::AutoScalingGroup", GROUP_LOGICAL_ID))
         for name in sorted(clusters_with_groups - {cluster}):
-            yield (
-                f"Warning: this also deletes the cluster {name} with its instances, and may lose its last writes. "
-                f"To keep them, first run: etcd-aws stop {name}"
-            )
+            yield f"Warning: this also deletes the cluster {name} with its instances."
 
         for name in sorted(self._clusters_with_functions() - clusters_with_groups - {cluster}):
             yield f"Warning: this also deletes the controller of the cluster {name}, and stops its backups."
@@ -59,15 +55,20 @@ class StackContents(NamedTuple):
             yield f"Warning: this also deletes these nested stacks, and any cluster in them: {', '.join(nested_stacks)}"
 
     def _declares_function(self, function_name: str) -> bool:
-        if isinstance(self.template, str):  # the command has no YAML parser
-            name_property = rf"FunctionName\W?:\W+{re.escape(function_name)}(?![\w-])"
-            return Handler.STATUS in self.template and bool(re.search(name_property, self.template))
-
         return any(
             resource.get("Type") == _FUNCTION and resource.get("Properties", {}).get("FunctionName") == function_name
-            for resource in self.template.get("Resources", {}).values()
+            for resource in self._declared_resources().values()
             if isinstance(resource, Mapping)  # Fn::ForEach is a list
         )
+
+    def _declared_resources(self) -> Mapping[str, Any]:
+        template: Any = self.template
+        if isinstance(template, str):
+            import yaml  # noqa: PLC0415 - so that commands start sooner
+
+            template = yaml.load(template, yaml.BaseLoader)  # noqa: S506 - it builds only strings, and ignores !Ref
+        resources: Mapping[str, Any] = template.get("Resources", {})
+        return resources
 
     def _clusters_with_functions(self) -> set[str]:
         # A function's name cannot hold a cluster's name that is long or has dots, but its description does.

@@ -98,7 +98,7 @@ def test_the_addresses_of_a_new_vpcs_gateways_are_checked(template: Template) ->
 def test_the_check_can_be_disabled() -> None:
     template = synthesize({"etcd:preflight": False})
     first, second = (each["Properties"] for each in of_type(template, PREFLIGHT).values())
-    common = {"ServiceToken", "ServiceTimeout", "Group", "Hook", "Template"}
+    common = {"ServiceToken", "ServiceTimeout", "Group", "Template"}
     assert only(template, ACCOUNT_CHECK).keys() == common | {"AccountId"}
     assert first.keys() == common | {"Warnings"}
     assert second["Functions"] == []

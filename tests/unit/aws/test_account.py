@@ -58,7 +58,9 @@ def dns(*, support=True, hostnames=True):
 
 
 def image(*processors):
-    return {"DescribeImages": {"Images": [{"Architecture": each} for each in processors]}}
+    return {
+        "DescribeImages": {"Images": [{"Architecture": each, "RootDeviceName": "/dev/xvda"} for each in processors]}
+    }
 
 
 FINE = {
@@ -67,7 +69,7 @@ FINE = {
     **offered("a", "b", "c") | quota(10) | plan("PAID", is_eligible=False) | dns() | image("arm64"),
 }
 SHARED = {"DescribeSubnets": {"Subnets": [SUBNET | {"AvailabilityZone": "a", "OwnerId": "444455556666"}]}}
-IMAGE = {"Image": "ami-1"}
+IMAGE = {"Image": "ami-1", "RootDevice": "/dev/xvda", "RootVolumeGib": "20"}
 answers = {}
 
 
@@ -185,14 +187,12 @@ def test_backups_through_a_nat_gateway_get_a_warning_with_the_price(tables, serv
 
 
 AMAZONS = {"PublicIpv4Pool": "amazon"}
-OWN_STACK = {"Tags": [{"Key": "aws:cloudformation:stack-name", "Value": "etcd-aws-cluster-etcd"}]}
 
 
 @pytest.mark.parametrize(
     ("eighth_address", "is_refused"),
     [
         (AMAZONS, True),
-        (AMAZONS | OWN_STACK, False),
         (AMAZONS | {"ServiceManaged": "alb"}, False),
         ({"PublicIpv4Pool": "ipv4pool-ec2-1"}, False),
     ],
@@ -208,7 +208,7 @@ def test_nat_gateways_are_refused_if_the_quota_has_no_addresses_for_them(eighth_
 
 
 def test_added_gateways_need_addresses_beyond_those_that_the_cluster_has():
-    answers.update(quota(5) | {"DescribeAddresses": {"Addresses": [AMAZONS] * 3 + [AMAZONS | OWN_STACK]}})
+    answers.update(quota(5) | {"DescribeAddresses": {"Addresses": [AMAZONS] * 4}})
     account = Account(client, PROPERTIES, launches_now=False)
 
     assert [len(list(account.added_gateway_findings(count))) for count in (1, 2)] == [0, 1]

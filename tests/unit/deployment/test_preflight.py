@@ -11,12 +11,12 @@ from botocore.exceptions import ClientError
 
 from etcd_aws_cluster.api.findings import Finding, Severity
 from etcd_aws_cluster.deployment import preflight
-from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role, has_hook
+from etcd_aws_cluster.deployment.preflight import create_auto_scaling_role
 from tests.support.aws_stubs import SESSION, asg, scripted
 from tests.support.lambda_harness import NAME, LambdaHarness
 from tests.unit.deployment.findings import DENIED, NO_ROUTE, problems
 
-SIGNER_CHECK = {"Group": NAME, "Hook": "etcd-launch", "Functions": ["etcd-signer"]}
+SIGNER_CHECK = {"Group": NAME, "Functions": ["etcd-signer"]}
 
 
 @pytest.fixture
@@ -44,25 +44,6 @@ def test_a_broken_function_fails_the_first_deployment(stack):
     assert "etcd:preflight=false" in response["problem"]
 
 
-def test_an_upgrade_that_adds_the_check_to_a_running_cluster_skips_it(stack, broken_signer):
-    response = stack.send_request(preflight.handle, "Create", SIGNER_CHECK)
-
-    assert not response["problem"]
-    assert not broken_signer.requests
-
-
-def test_an_upgrade_passes_even_if_the_role_is_at_first_too_new_to_see_the_cluster(stack, broken_signer):
-    autoscaling = stack.clients["autoscaling"] = SESSION.client("autoscaling")
-    with scripted(autoscaling) as script:
-        script.add_client_error("describe_lifecycle_hooks", "AccessDenied")
-        script.add_response("describe_lifecycle_hooks", {"LifecycleHooks": [{"LifecycleHookName": "etcd-launch"}]})
-
-        response = stack.send_request(preflight.handle, "Create", SIGNER_CHECK)
-
-    assert broken_signer.requests
-    assert not response["problem"]
-
-
 def test_a_broken_function_does_not_fail_a_deletion(stack, broken_signer):
     response = stack.send_request(preflight.handle, "Delete", SIGNER_CHECK | {"Group": "already-deleted"})
 
@@ -79,14 +60,13 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Any:
         monkeypatch.setattr(preflight, "shared_session", lambda: SESSION)
         monkeypatch.setattr("etcd_aws_cluster.aws.custom_resource.respond", lambda _, **given: answers.update(given))
         fixed = {
-            "has_hook": False,
             "create_auto_scaling_role": False,
             "is_forward_update_while_stopped": is_stopped,
             "_findings_of_functions": found,
         }
         for name, value in fixed.items():
             monkeypatch.setattr(preflight, name, Mock(return_value=value))
-        old = {"Group": "etcd", "Hook": "etcd-launch", "Template": "a", "Size": "3"}
+        old = {"Group": "etcd", "Template": "a", "Size": "3"}
         event = {"RequestType": request, "LogicalResourceId": "a", "StackId": "stack", "OldResourceProperties": old}
         preflight.handle(event | {"ResourceProperties": old | changes}, None)
         return answers["problem"], answers["Warnings"]
@@ -123,16 +103,6 @@ def test_a_rollback_and_an_unknown_state_do_not_count_as_stopped(status: str, si
     assert preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack") is expected
     client.describe_stacks.side_effect = ClientError({}, "DescribeStacks")
     assert not preflight.is_forward_update_while_stopped(Mock(client=lambda *_, **__: client), "etcd", "stack")
-
-
-def test_a_cluster_that_has_a_controller_needs_no_preflight_check() -> None:
-    autoscaling = SESSION.client("autoscaling")
-    hooks = {"LifecycleHooks": [{"LifecycleHookName": "etcd-launch"}]}
-    with scripted(autoscaling) as script:
-        script.add_response("describe_lifecycle_hooks", hooks, {"AutoScalingGroupName": "etcd"})
-        script.add_response("describe_lifecycle_hooks", {"LifecycleHooks": [{"LifecycleHookName": "theirs"}]})
-        script.add_client_error("describe_lifecycle_hooks", "ValidationError", "AutoScalingGroup name not found")
-        assert [has_hook(autoscaling, "etcd", "etcd-launch") for _ in range(3)] == [True, False, False]
 
 
 def test_the_service_linked_role_is_created_once() -> None:
@@ -180,15 +150,10 @@ def step(monkeypatch):
 ACCOUNT = {"AccountId": "1", "Group": "etcd", "Roles": ["shop", "bank"], "Template": "new"}
 
 
-@pytest.mark.parametrize(("status", "size"), [("CREATE_IN_PROGRESS", 3), ("UPDATE_IN_PROGRESS", None)])
+@pytest.mark.parametrize(("status", "size"), [("CREATE_IN_PROGRESS", 3), ("UPDATE_IN_PROGRESS", None), (None, None)])
 def test_the_account_check_refuses_a_new_cluster_with_all_its_problems(step, status, size):
     problem, _ = step("Create", status, ACCOUNT, size=size)
     assert "No shop. No bank. No quota. If this check is wrong" in problem
-
-
-@pytest.mark.parametrize(("status", "size"), [("UPDATE_IN_PROGRESS", 3), ("UPDATE_IN_PROGRESS", 0), (None, None)])
-def test_the_account_check_only_warns_if_an_upgrade_may_have_added_it(step, status, size):
-    assert step("Create", status, ACCOUNT, size=size) == ("", "No shop. No bank. No quota.")
 
 
 def test_an_update_is_refused_for_an_added_role_and_for_new_instances_of_a_stopped_cluster(step):

@@ -24,10 +24,6 @@ def own(image, device="/dev/xvda", gib=20):
     return OFFICIAL | {"Image": image, "Template": f"{image}{device}{gib}"} | root_volume
 
 
-def of_earlier_release(image):
-    return OFFICIAL | {"Image": image, "Template": "earlier"}
-
-
 def describe_images(**request):
     (image_id,) = request["Filters"][0]["Values"]
     if image_id == "ami-unreadable":
@@ -91,12 +87,10 @@ FITTING = {
     "own": own("ami-fits"),
     "own device": own("ami-ubuntu", "/dev/sda1"),
     "own size": own("ami-large", gib=21),
-    "earlier release": of_earlier_release("ami-fits"),
 }
 OTHER_DEVICE = {"other device": own("ami-ubuntu"), "newer image with other device": own("ami-newer-ubuntu")}
 MISMATCHED = OTHER_DEVICE | {"too large": own("ami-large")}
 PERHAPS_MISMATCHED = {
-    "other device in an earlier release": of_earlier_release("ami-ubuntu"),
     "deregistered": own("ami-gone"),
     "unreadable": own("ami-unreadable"),
     "without preflight": {"AccountId": "1", "Group": "etcd", "Template": "unchecked"},
@@ -150,10 +144,6 @@ def test_a_volume_that_is_too_small_is_refused_unless_it_may_be_deployed_already
     assert updates["warns"] == ["too large -> too large", "without preflight -> too large"]
 
 
-def test_an_upgrade_that_adds_the_check_only_warns(deploy):
-    assert "etcd:root_device_name" in deploy(own("ami-ubuntu"))["Warnings"]
-
-
 @running_or_stopped
 def test_every_cluster_can_move_to_a_fitting_image(deploy, size):
     updates = outcomes(deploy, CLUSTERS, FITTING, size=size)
@@ -170,5 +160,6 @@ def test_every_rollback_passes(deploy, size):
 def test_a_denied_lookup_only_warns(deploy, aws, call):
     getattr(aws, call).side_effect = DENIED
 
-    assert outcome(deploy(own("ami-ubuntu"), status="CREATE_IN_PROGRESS")) == "warns"
+    if call != "describe_stacks":  # a creation is no rollback, so it does not need the stack's status
+        assert outcome(deploy(own("ami-ubuntu"), status="CREATE_IN_PROGRESS")) == "warns"
     assert outcome(deploy(own("ami-ubuntu"), own("ami-fits"))) == "warns"
