@@ -48,7 +48,7 @@ class MetricsHistory:
     def describe(self, status: MemberStatus, metrics: MemberMetrics) -> MemberStatus:
         """Return the status with the reading that was added last, and with what has changed since the one before."""
         status = replace(status, metrics=metrics, started_at=metrics.started_at)
-        if status.quota_bytes is None and metrics.quota_bytes > 0:  # a disabled quota is negative
+        if status.quota_bytes is None and metrics.quota_bytes:
             status = replace(status, quota_bytes=metrics.quota_bytes)
         readings = self._readings[status.endpoint]
         if len(readings) == 1:
