@@ -9,6 +9,7 @@ from ..core.facts.stall import Stall
 from ..core.stored.record import Stored
 from .metrics_history import MetricsHistory
 from .overload import OverloadedVoters
+from .quorum_loss import QuorumLoss
 from .recovery import QuorumRecovery
 from .silence import SilentVoters
 from .stopped_launches import StoppedLaunches
@@ -25,6 +26,7 @@ class ProcessMemory:
         defragmented: The members that were defragmented and have not become smaller, with their number of compactions
             at that time. If forgotten, such a member is defragmented once more.
         metrics_history: The members' earlier metrics. If forgotten, a slow disk is timed from zero again.
+        quorum_loss: For how long no reading has found a quorum. If forgotten, a deletion waits for one again.
         recovery: When the quorum last returned. If forgotten, the quorum counts as long established.
         silent_voters: How long each busy voter has been silent. If forgotten, a hung disk is timed from zero again.
         overloaded_voters: What the other members have received from each voter that times out. If forgotten, its
@@ -50,6 +52,7 @@ class ProcessMemory:
 
     defragmented: dict[MemberId, float] = field(default_factory=dict)
     metrics_history: MetricsHistory = field(default_factory=MetricsHistory)
+    quorum_loss: QuorumLoss = field(default_factory=QuorumLoss)
     recovery: QuorumRecovery = field(default_factory=QuorumRecovery)
     silent_voters: SilentVoters = field(default_factory=SilentVoters)
     overloaded_voters: OverloadedVoters = field(default_factory=OverloadedVoters)

@@ -31,6 +31,7 @@ def remove_leaving_voters(cluster: FormedCluster) -> Decision | None:
         if cluster.is_leaving(voter)
         and _has_reached_terminate_hook(cluster, voter)
         and not _stays_for_grace_period(cluster, voter)
+        and not _may_be_stalling_briefly(cluster, voter)
     ]
     if not leaving:
         return None
@@ -90,6 +91,13 @@ def _must_stay(cluster: FormedCluster, voter: Member) -> bool:
 
 def _stays_for_grace_period(cluster: FormedCluster, voter: Member) -> bool:
     return voter.member_id not in cluster.membership.healthy and _must_stay(cluster, voter)
+
+
+def _may_be_stalling_briefly(cluster: FormedCluster, voter: Member) -> bool:
+    """Whether only the latest readings speak against a voter. Its early removal would cost the fault tolerance."""
+    instance = cluster.view.group.find(cluster.owner(voter))
+    is_healthy_in_group = instance is not None and instance.is_healthy_in_group
+    return is_healthy_in_group and voter.member_id in cluster.view.leaving_just_failed
 
 
 def _is_at_hook_deadline(cluster: FormedCluster, member: Member) -> bool:

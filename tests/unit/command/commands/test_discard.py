@@ -67,5 +67,5 @@ def test_a_stop_during_a_discard_is_still_reported_when_the_request_is_gone(clus
     stop(cluster)
     delete_parameters(cluster, "discard")
 
-    assert ("starts EMPTY" in cluster.run("status etcd")[1]) == is_discarded
+    assert ("only start EMPTY" in cluster.run("status etcd")[1]) == is_discarded
     assert cluster.run("start etcd")[0] == (2 if is_discarded else 0)

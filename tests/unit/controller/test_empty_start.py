@@ -1,0 +1,100 @@
+"""A cluster that had data never starts empty unasked, whoever raises the group's size.
+
+Also tests lambda_src/etcd_aws_cluster/core/rules/unrecorded.py.
+"""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from etcd_aws_cluster.api.metrics import Metric
+from tests.support.operations import begin_deletion, count_running, discard, has_all_data, scale, with_data
+
+
+def stopped_without_parameters(*, age=timedelta(hours=1), **policy):
+    world = with_data(1)
+    scale(world, 0, minutes=2)
+    world.policy = replace(world.policy, **policy)
+    world.clock.advance(age)
+    world.store.parameters.clear()
+    # The fakes would take a new first generation for the old one.
+    world.etcd.clusters.clear()
+    world.group.completed.clear()
+    return world
+
+
+def assert_is_refused(world):
+    assert not world.in_service()
+    assert world.run().reason == "RECORD_MISSING"
+    assert world.telemetry.gauges[Metric.CHANGES_REFUSED]
+
+
+def test_a_start_without_the_parameters_is_refused_and_pages():
+    world = stopped_without_parameters()
+    scale(world, 1)
+    assert_is_refused(world)
+
+
+@pytest.mark.parametrize(
+    "exemption",
+    [{"has_backups": False}, {"group_is_attached": True}, {"age": timedelta(minutes=30)}],
+    ids=["no backups", "attached group", "new group"],
+)
+def test_an_exempt_group_forms_a_cluster(exemption):
+    world = stopped_without_parameters(**exemption)
+    scale(world, 1)
+    assert world.in_service()
+
+
+def test_a_discard_lets_a_refused_cluster_form():
+    world = stopped_without_parameters()
+    scale(world, 1)
+    discard(world)
+    world.live(minutes=2)
+    assert world.in_service()
+
+
+def test_the_end_of_a_pause_does_not_make_the_group_new():
+    world = stopped_without_parameters()
+    world.pause(minutes=2)
+    scale(world, 1)
+    assert_is_refused(world)
+
+
+def test_a_deletion_does_not_let_a_refused_cluster_form():
+    world = stopped_without_parameters()
+    scale(world, 1)
+    snapshots = dict(world.backups.stored)
+
+    begin_deletion(world)
+    world.live(minutes=2)
+    assert_is_refused(world)
+    scale(world, 0, minutes=2)
+
+    assert count_running(world) == 0
+    assert world.backups.stored == snapshots
+
+
+def test_a_stopped_cluster_that_starts_during_a_deletion_has_its_data():
+    world = with_data(1)
+    scale(world, 0, minutes=2)
+    begin_deletion(world)
+
+    scale(world, 1)
+
+    assert has_all_data(world)
+
+
+@pytest.mark.parametrize("later", [timedelta(0), timedelta(days=1)], ids=["at once", "a day later"])
+def test_a_group_that_survives_a_deletion_without_a_final_snapshot_does_not_start_empty(later):
+    world = with_data(1)
+    world.stop_for_good(world.leader())
+    begin_deletion(world)
+    scale(world, 0)
+    assert count_running(world) == 0
+    world.clock.advance(later)
+
+    scale(world, 1)
+
+    assert_is_refused(world)
