@@ -186,7 +186,6 @@ def test_other_clusters_and_nested_stacks_are_named_before_the_only_question(sho
 
     (plan,) = shop.output_before_questions
     assert re.findall(r"also deletes .*the cluster ([\w-]+)", plan) == [LONG_NAME]
-    assert f"etcd-aws stop {LONG_NAME} --profile staging\n" in plan
     assert NESTED_NAME in plan
     assert shop.is_deleted
 

@@ -8,7 +8,18 @@ import pytest
 from etcd_aws.commands.copy_template import make_template
 from tests.infra.permissions import ACCOUNT, REGION, IamCall
 from tests.infra.protected import COPY_KEY, KEY, with_admins
-from tests.support.templates import lint, of_type, only, without_archives
+from tests.support.templates import lint, needed_by, of_type, only, without_archives
+
+
+def test_the_replication_outlives_the_function_that_takes_a_deletions_snapshots(protected_template):
+    functions = of_type(protected_template, "AWS::Lambda::Function")
+    (backup_function,) = (name for name in functions if name.startswith("Backups"))
+    policies = {
+        name for name in of_type(protected_template, "AWS::IAM::Policy") if name.startswith("BackupsBucketCopy")
+    }
+
+    assert policies
+    assert policies <= needed_by(protected_template, backup_function)
 
 
 def test_encrypted_snapshots_are_replicated_and_nobody_can_delete_a_snapshot(protected_template, protected_stack):
