@@ -65,7 +65,7 @@ def _copy_all(backups: SnapshotBucket, can_take_snapshot: Callable[[], bool]) ->
         try:
             if time.monotonic() > deadline or not can_take_snapshot():
                 break
-            named.copy(snapshot, name)
+            named.keep(snapshot, name)
         except ClusterError:
             logger.exception("this named snapshot was not copied, so it still expires", extra=snapshot)
         else:

@@ -43,7 +43,7 @@ class NamedSnapshots:
         try:
             existing = self.find(name)
             if not existing:
-                return self.copy(snapshot, name)
+                return self.keep(snapshot, name)
         except ClusterError as error:
             raise SnapshotError(f"{failure}, so it will expire: {error}") from error
 
@@ -52,9 +52,9 @@ class NamedSnapshots:
             f"that snapshot: etcd-aws backup {self._backups.owner.cluster} --delete {name}"
         )
 
-    def copy(self, snapshot: Snapshot, name: str) -> Snapshot:
+    def keep(self, snapshot: Snapshot, name: str) -> Snapshot:
         """Store a manual snapshot again under a name, where it never expires."""
-        return self._backups.copy(snapshot, named_key(self._backups.owner.name, name, snapshot), {NAME: name})
+        return self._backups.store_again(snapshot, named_key(self._backups.owner.name, name, snapshot), {NAME: name})
 
     def earlier(self) -> Sequence[EarlierName]:
         """Return the names from 0.20.0, until a manual snapshot reports that all of them have been copied."""
