@@ -13,6 +13,8 @@ from etcd_aws_cluster.api.key_names import show
 from etcd_aws_cluster.api.payloads import SpaceShortage
 from etcd_aws_cluster.api.quota import RAISE_QUOTA
 
+_PUNCTUATION = (".", ",", ":")
+
 
 class Storage(Enum):
     """The safest place that is known to have the values to restore."""
@@ -46,7 +48,11 @@ def command_line(name: str, options: Namespace, key: str, flags: Sequence[str]) 
 
     if key.startswith("-"):  # without --, the key would be read as an option
         return shlex.join(["etcd-aws", name, *flags, "--", options.cluster, key])
-    return shlex.join(["etcd-aws", name, options.cluster, key, *flags])
+
+    quoted_key = shlex.quote(key)
+    if quoted_key.endswith(_PUNCTUATION):  # within a sentence, it would seem to end the command
+        quoted_key = f"'{key}'"
+    return f"{cluster_command_line(name, options)} {quoted_key} {shlex.join(flags)}"
 
 
 def risk_of_waiting(storage: Storage) -> list[str]:
@@ -66,12 +72,14 @@ def how_to_make_room(options: Namespace, storage: Storage) -> str:
     )
 
 
-def shortage_warning(shortage: SpaceShortage) -> str:
+def shortage_warning(shortage: SpaceShortage, *, has_deletions: bool) -> str:
     """Return the warning that a restore may not fit into the database."""
+    subject = "these changes, including the deletions," if has_deletions else "these values"
+    remainder = "unfinished" if has_deletions else "with keys missing"
     return (
-        f"Warning: these values need about {decimal(shortage['min_needed_bytes'])} to "
+        f"Warning: {subject} need about {decimal(shortage['min_needed_bytes'])} to "
         f"{decimal(shortage['max_needed_bytes'])}, and etcd's database has room for {decimal(shortage['free_bytes'])}. "
-        "If they do not fit, the restore stops with keys missing, and clients may soon fill the rest of the database."
+        f"If they do not fit, the restore stops {remainder}, and clients may soon fill the rest of the database."
     )
 
 

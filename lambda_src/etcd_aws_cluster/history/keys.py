@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode, b64encode
+from bisect import bisect_left, bisect_right
 from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import closing
 from datetime import timedelta
@@ -28,6 +29,10 @@ _EVENT_OVERHEAD_BYTES = 100
 """The approximate size of an event, apart from its key and its value."""
 _MAX_READS = 128
 """etcd's limit for a transaction (``--max-txn-ops``)."""
+_MAX_RANGE_READS = 1000
+"""A call that runs out of time discards the rest of its page."""
+_MAX_RANGE_WASTE = 2
+"""A range is read if it has at most this many times the wanted keys."""
 _FIRST_PAGE_VALUES = 24
 """This many values fit into a response, even if each has etcd's default maximum size of 1.5 MiB."""
 _TOO_LARGE = ("request is too large", "too many operations", "larger than max")
@@ -48,6 +53,20 @@ class WatchResult(NamedTuple):
     events: Sequence[Event]
     total_bytes: int
     mean_bytes: float
+
+
+class WriteResult(NamedTuple):
+    """The outcome of restoring some keys.
+
+    Attributes:
+        conflicts: The keys that were not written, because somebody has changed them meanwhile.
+        too_large: The keys that were not written, because their values are too large for etcd.
+        revisions: Revisions that are known to consist of these writes.
+    """
+
+    conflicts: tuple[bytes, ...] = ()
+    too_large: tuple[bytes, ...] = ()
+    revisions: tuple[int, ...] = ()
 
 
 class DatabaseSize(NamedTuple):
@@ -175,52 +194,77 @@ class Keys:
             total_bytes += _EVENT_OVERHEAD_BYTES + len(event.key) + _value_bytes(raw_event["kv"])
         return WatchResult(matching, total_bytes, mean_bytes=total_bytes / max(1, total_count))
 
-    def values(self, keys: Sequence[bytes], revision: int) -> Iterator[Value]:
-        """Yield the value of each key at a revision."""
+    def values(self, keys: Sequence[bytes], revision: int, listing: Listing) -> Iterator[Value]:
+        """Yield the value of each of the sorted keys at a revision, given the listing of that revision."""
+        existing_values = self._existing_values([key for key in keys if key in listing], revision, list(listing))
+        absent = Value()
+        return (next(existing_values) if key in listing else absent for key in keys)
+
+    def _existing_values(self, keys: Sequence[bytes], revision: int, listed: Sequence[bytes]) -> Iterator[Value]:
+        """Yield the values page by page. A range costs etcd a fraction of what its keys cost one by one."""
+        max_page_size = max(_MAX_READS, min(_MAX_RANGE_READS, self._fitting_keys(len(listed))))
         start = 0
         page_size = _FIRST_PAGE_VALUES
         while page := keys[start : start + page_size]:
-            reads = [{"request_range": {**_key(key), "revision": str(revision)}} for key in page]
+            keys_in_range = bisect_right(listed, page[-1]) - bisect_left(listed, page[0])
             try:
-                responses = self._call("/kv/txn", {"success": reads})["responses"]
+                if keys_in_range <= _MAX_RANGE_WASTE * len(page):
+                    values = self._read_range(page, revision)
+                else:
+                    values = self._read_each(page[:_MAX_READS], revision)
             except EtcdError as error:
                 page_size = _halve_or_raise(len(page), error)
                 continue
 
-            values = [_value(response["response_range"].get("kvs")) for response in responses]
             yield from values
 
-            start += page_size
+            start += len(values)
             max_value_bytes = max(len(value.value) for value in values)
-            page_size = _next_page_size(page_size, max_value_bytes, _MAX_READS)
+            page_size = _next_page_size(page_size, max_value_bytes, max_page_size)
 
-    def write_back(self, changes: Sequence[Change]) -> tuple[Sequence[bytes], Sequence[bytes]]:
-        """Restore the earlier values in one transaction, or in several if etcd finds it too large.
+    def _read_range(self, keys: Sequence[bytes], revision: int) -> Sequence[Value]:
+        request = {**_key(keys[0]), "range_end": _base64(keys[-1] + b"\0"), "revision": str(revision)}
+        kvs = {b64decode(kv["key"]): kv for kv in self._call("/kv/range", request)["kvs"]}
+        return [_value(kvs[key]) for key in keys]
 
-        Returns:
-            Two lists of keys that were not written: those that somebody has changed meanwhile, and those whose value
-            is too large for etcd.
-        """
-        writes = [_conditional_write(change) for change in changes]
+    def _read_each(self, keys: Sequence[bytes], revision: int) -> Sequence[Value]:
+        reads = [{"request_range": {**_key(key), "revision": str(revision)}} for key in keys]
+        responses = self._call("/kv/txn", {"success": reads})["responses"]
+        return [_value(response["response_range"]["kvs"][0]) for response in responses]
+
+    def write_back(self, changes: Sequence[Change]) -> WriteResult:
+        """Restore the earlier values in one transaction, or in several if etcd finds it too large."""
         try:
-            responses = self._call("/kv/txn", {"success": writes})["responses"]
+            return self._write_unless_changed(changes)
         except EtcdError as error:
             if not any(message in error.message for message in _TOO_LARGE):
                 raise
             if len(changes) == 1:
-                return (), [changes[0].key]
+                return WriteResult(too_large=(changes[0].key,))
 
-            middle = len(changes) // 2
-            first_conflicts, first_too_large = self.write_back(changes[:middle])
-            second_conflicts, second_too_large = self.write_back(changes[middle:])
-            return [*first_conflicts, *second_conflicts], [*first_too_large, *second_too_large]
+        middle = len(changes) // 2
+        first = self.write_back(changes[:middle])
+        second = self.write_back(changes[middle:])
+        return WriteResult(
+            first.conflicts + second.conflicts, first.too_large + second.too_large, first.revisions + second.revisions
+        )
 
-        conflicts = [
+    def _write_unless_changed(self, changes: Sequence[Change]) -> WriteResult:
+        """Write all keys if none has changed, which is the usual case. Otherwise let etcd decide for each key."""
+        response = self._call("/kv/txn", _conditional_writes(changes))
+        if response.get("succeeded"):
+            return WriteResult(revisions=(int(response["header"]["revision"]),))
+        if len(changes) == 1:
+            return WriteResult(conflicts=(changes[0].key,))
+
+        nested = [{"request_txn": _conditional_writes([change])} for change in changes]
+        responses = self._call("/kv/txn", {"success": nested})["responses"]
+        conflicts = (
             change.key
             for change, response in zip(changes, responses, strict=True)
             if not response["response_txn"].get("succeeded")
-        ]
-        return conflicts, ()
+        )
+        return WriteResult(conflicts=tuple(conflicts))
 
     def compact(self, revision: int) -> None:
         """Compact the history up to a revision, and wait until this member has finished. This is safe to repeat."""
@@ -260,12 +304,13 @@ class Keys:
                 max_value_bytes = max(len(kv.get("value", "")) for kv in page)
                 limit = _next_page_size(limit, max_value_bytes, _MAX_PAGE_KEYS)
             elif is_first_page:
-                # etcd may load a page's values even if only keys are requested, and their sizes are unknown. Assume
-                # the worst case, in which this range fills the whole database.
                 keys_in_range = int(response["count"])  # later pages count only the remaining keys
-                fitting_keys = keys_in_range * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
-                limit = max(limit, min(_MAX_PAGE_KEYS, fitting_keys))
+                limit = max(limit, min(_MAX_PAGE_KEYS, self._fitting_keys(keys_in_range)))
             is_first_page = False
+
+    def _fitting_keys(self, keys_in_range: int) -> int:
+        """Return how many keys of a range a page may have. Their sizes are unknown, so assume they fill the database."""
+        return keys_in_range * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
 
     def _watch(self, request: Mapping[str, object]) -> Generator[Mapping[str, Any]]:
         return watch(self._etcd, self._endpoint, request)
@@ -310,14 +355,18 @@ def event_of(event: Mapping[str, Any]) -> Event:
     return Event(int(kv["mod_revision"]), b64decode(kv["key"]), kind)
 
 
-def _conditional_write(change: Change) -> Mapping[str, object]:
-    """Return a nested transaction that restores a key's earlier value or absence, unless it has changed again."""
-    is_unchanged = {**_key(change.key), "target": "MOD", "mod_revision": str(change.current.mod_revision)}
-    if change.earlier.mod_revision:
-        write = {"request_put": {**_key(change.key), "value": _base64(change.earlier.value)}}
-    else:
-        write = {"request_delete_range": _key(change.key)}
-    return {"request_txn": {"compare": [is_unchanged], "success": [write]}}
+def _conditional_writes(changes: Sequence[Change]) -> Mapping[str, object]:
+    """Return a transaction that restores the keys' earlier values or absence, unless one has changed again."""
+    conditions = []
+    writes = []
+    for change in changes:
+        key = _base64(change.key)
+        conditions.append({"key": key, "target": "MOD", "mod_revision": str(change.current.mod_revision)})
+        if change.earlier.mod_revision:
+            writes.append({"request_put": {"key": key, "value": _base64(change.earlier.value)}})
+        else:
+            writes.append({"request_delete_range": {"key": key}})
+    return {"compare": conditions, "success": writes}
 
 
 def _next_page_size(previous_count: int, max_value_bytes: int, max_count: int) -> int:
@@ -339,11 +388,7 @@ def _halve_or_raise(page_size: int, error: EtcdError) -> int:
     return page_size // 2
 
 
-def _value(kvs: Sequence[Mapping[str, str]] | None) -> Value:
-    """Parse the result of reading one key. ``kvs`` is missing if the key did not exist."""
-    if not kvs:
-        return Value()
-    (kv,) = kvs
+def _value(kv: Mapping[str, str]) -> Value:
     return Value(b64decode(kv.get("value", "")), int(kv["mod_revision"]), int(kv.get("lease", 0)))
 
 

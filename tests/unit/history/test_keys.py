@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from base64 import b64decode
 from datetime import timedelta
 
 from etcd_aws_cluster.etcd.client import EtcdClient
@@ -15,9 +16,11 @@ TIMEOUT = timedelta(seconds=30)
 
 def test_values_are_read_in_smaller_pages_if_a_response_is_too_long() -> None:
     too_long = ok('{"header"' + " " * 65 * MAX_BODY_BYTES)
-    one_value = ok(json.dumps({"responses": [{"response_range": {"kvs": [{"key": "YQ==", "mod_revision": "1"}]}}]}))
+    one_value = [ok(json.dumps({"kvs": [{"key": key, "mod_revision": "1"}]})) for key in ("YQ==", "Yg==")]
+    listing = {b"a": 1, b"b": 1}
     with serving() as server, EtcdClient(connect_timeout=TIMEOUT, read_timeout=TIMEOUT) as client:
-        server.responses["/v3/kv/txn"] = [too_long, one_value, one_value]
-        values = list(Keys(client, server.endpoint).values([b"a", b"b"], revision=1))
-    assert [len(request["success"]) for request in server.bodies_sent_to("/v3/kv/txn")] == [2, 1, 1]
+        server.responses["/v3/kv/range"] = [too_long, *one_value]
+        values = list(Keys(client, server.endpoint).values(list(listing), revision=1, listing=listing))
+    range_ends = [b64decode(request["range_end"]) for request in server.bodies_sent_to("/v3/kv/range")]
+    assert range_ends == [b"b\0", b"a\0", b"b\0"]
     assert len(values) == 2

@@ -1,0 +1,78 @@
+"""When ``restore-keys --prune`` may delete keys, and whether it has left the prefix as it was."""
+
+from __future__ import annotations
+
+from etcd_aws_cluster.api.key_names import readings
+from etcd_aws_cluster.api.payloads import KeySelection, LostKeys
+
+from ...client.repair import RepairClient, names
+from ...client.retries import FAILED_CALL
+from ...console import say_verbatim
+from ...errors import CommandError
+from .writing import MAX_SHOWN_NAMES, deletion_count, has_changes
+
+
+def is_one_directory(keys: KeySelection) -> bool:
+    """Whether the prefix is like /app/. An unset variable gives / or nothing, and /app also matches /apple/."""
+    prefix = readings(keys["prefix"])[-1].start
+    has_name = any(character.isalnum() for character in prefix.decode(errors="replace"))
+    last_byte = prefix[-1:]
+    ends_with_separator = last_byte.isascii() and not last_byte.isalnum()
+    return not keys.get("exact") and has_name and ends_with_separator
+
+
+def require_one_directory(keys: KeySelection) -> None:
+    """Refuse a selection that can reach the keys of other applications."""
+    if not is_one_directory(keys):
+        raise CommandError(
+            "nothing was changed: --prune needs --prefix, and a prefix that has a name and ends with a separator, "
+            "such as /app/. Otherwise it could delete the keys of other applications"
+        )
+
+
+def require_prunable(keys: KeySelection, lost: LostKeys, description: str) -> None:
+    """Refuse if the stack would ignore ``--prune``, or if the restore point is more likely wrong than meant."""
+    if "deletes" not in lost:
+        raise CommandError(
+            "nothing was changed: the stack's release does not support --prune. Deploy the stack with the same "
+            "release as your etcd-aws command"
+        )
+    if not lost["existed"]:
+        raise CommandError(
+            f"nothing was changed: no key begins with '{keys['prefix']}' in the data to restore ({description}), so "
+            "--prune would empty the prefix. Choose another restore point, or delete the keys with etcdctl"
+        )
+
+
+def check_result(repair: RepairClient, keys: KeySelection, preview: LostKeys, description: str, again: str) -> None:
+    """Compare the prefix with the restore point once more, and print the result as the last line.
+
+    Args:
+        again: The command line that restores the same values.
+
+    Raises:
+        CommandError: Somebody has changed keys since the preview, or the comparison has failed.
+    """
+    prefix = keys["prefix"]
+    try:
+        now = repair.steps.lost(**keys, planned_at=preview["revision"])
+    except (CommandError, *FAILED_CALL) as error:
+        raise CommandError(
+            f"the rollback has ended, but its result could not be checked: {error}\nTo check it, run: {again}"
+        ) from error
+
+    if has_changes(now):
+        if now["writes"]["count"]:
+            say_verbatim(f"These keys are missing or have other values: {names(now['writes'], MAX_SHOWN_NAMES)}")
+        if deletion_count(now):
+            say_verbatim(f"These newer keys remain: {names(now['deletes'], MAX_SHOWN_NAMES)}")
+        raise CommandError(
+            f"'{prefix}' still differs from the restore point, because a client has changed keys while this command "
+            f"ran. If those changes are wrong too, stop that client, and run: {again}"
+        )
+
+    if now["leased"]["count"]:
+        leased = names(now["leased"], MAX_SHOWN_NAMES)
+        say_verbatim(f"'{prefix}' has {description}, except for keys that have or had a lease: {leased}")
+    else:
+        say_verbatim(f"'{prefix}' has exactly {description}, and no other key.")

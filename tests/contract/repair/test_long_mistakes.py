@@ -1,0 +1,192 @@
+"""``restore-keys`` hours after mistakes that span several backups and a compaction, in a cluster that started empty.
+
+etcd is real. The buckets are in memory, so that the clock can jump.
+"""
+
+import random
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from tests.contract.backed_up import backed_up
+from tests.contract.key_history import printed_command, printed_rows
+from tests.contract.shop import COMMAND, Shop, offered
+from tests.fakes.fake_buckets import FakeBuckets
+from tests.support.real_etcd import V3
+
+pytestmark = [pytest.mark.real_etcd, pytest.mark.usefixtures("no_repair_time_limits")]
+
+HOUR_S = 3600
+PARTS = 4
+"""Each script runs in this many parts, with a backup after each."""
+FLAGS = {"delete": "--only-deleted", "overwrite": "", "copy": "--prune", "rename": "--prune"}
+INCOMPLETE = "This row may be incomplete"
+NO_EARLIER_ROW = "but no earlier row"
+
+
+class JumpingClock:
+    """The wall clock, plus the time that the test has skipped."""
+
+    def __init__(self):
+        self._real_time = time.time
+        self._ahead_s = 0
+
+    def now(self):
+        return self._real_time() + self._ahead_s
+
+    def jump(self, seconds):
+        self._ahead_s += seconds
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = JumpingClock()
+    monkeypatch.setattr(time, "time", clock.now)
+    return clock
+
+
+@pytest.fixture
+def cluster(clock, tmp_path):
+    buckets = FakeBuckets(clock)
+    with backed_up(V3[-1], SimpleNamespace(client=lambda _service: buckets), tmp_path) as member:
+        yield member
+
+
+class Script:
+    """Changes the keys under its own prefix one by one. If it pauses, its first part is hours before the others."""
+
+    def __init__(self, shop, rng, kind, *, pauses):
+        self._shop = shop
+        self.kind = kind
+        self.pauses = pauses
+        self.prefix = f"/{kind}-{'paused' if pauses else 'steady'}/".encode()
+        self.keys = [self.prefix + b"%d" % number for number in range(rng.randrange(PARTS, 3 * PARTS))]
+        self.right_values = {key: b"%d" % rng.getrandbits(32) for key in self.keys}
+        order = rng.sample(self.keys, len(self.keys))
+        self._parts = (order[part::PARTS] for part in range(PARTS))
+        self.first_revision = 0
+
+    def run_part(self):
+        cluster = self._shop.cluster
+        self.first_revision = self.first_revision or cluster.put(b"/other") + 1
+        for key in next(self._parts, ()):
+            if self.kind in {"copy", "rename"}:
+                cluster.put(key + b".v2")
+            if self.kind in {"delete", "rename"}:
+                cluster.delete(key)
+            if self.kind == "overwrite":
+                cluster.put(key, b"wrong")
+
+
+def pass_time(shop, clock, seconds):
+    """Let another application write, and store a backup, at the end of each half of the time."""
+    for _ in range(2):
+        clock.jump(seconds / 2)
+        shop.cluster.put(b"/other")
+        shop.back_up()
+    clock.jump(1)
+
+
+def discard_a_cluster(shop, clock, scripts, writes):
+    """Leave the backups of a cluster with the same keys and revisions, and start empty."""
+    keys = [key for script in scripts for key in script.keys]
+    for number in range(writes):
+        shop.cluster.put(keys[number % len(keys)], b"discarded")
+    pass_time(shop, clock, 60)
+    shop.cluster.snapshot("replaced.db")
+
+    clock.jump(600)
+    shop.cluster.start_empty()
+    shop.start_new_process()
+
+
+@pytest.mark.parametrize(
+    ("seed", "has_changes", "has_gap", "discarded_writes"),
+    [(1, True, False, 400), (2, False, False, 400), (3, False, True, 400), (4, False, True, 20), (5, True, True, 20)],
+)
+def test_the_first_command_is_exact_or_the_output_says_what_it_does_not_cover(  # noqa: PLR0917
+    cluster, clock, monkeypatch, capsys, seed, has_changes, has_gap, discarded_writes
+):
+    rng = random.Random(seed)  # noqa: S311
+    shop = Shop(cluster, monkeypatch, capsys, has_changes=has_changes)
+    scripts = [Script(shop, rng, kind, pauses=pauses) for kind in FLAGS for pauses in (False, True)]
+    discard_a_cluster(shop, clock, scripts, discarded_writes)
+    write_right_values(shop, clock, scripts)
+    make_mistakes(shop, clock, rng, scripts, has_gap=has_gap)
+
+    for script in scripts:
+        damaged_values = shop.values(script.prefix)
+        _, listing = shop.run(f"{script.prefix.decode()} --prefix {FLAGS[script.kind]} --yes")
+        command = offered(listing)[0]
+        remark = listing.partition(f"{COMMAND}{command}\n")[2].splitlines()[:1]
+        is_called_incomplete = any(INCOMPLETE in line for line in remark)
+
+        exit_code, output = shop.run(f"{command} --yes")
+
+        values = shop.values(script.prefix)
+        assert b"discarded" not in values.values(), listing + output
+        assert exit_code == 0 or (has_gap and values == damaged_values), listing + output
+        if values != script.right_values:
+            assert script.pauses or has_gap or script.kind == "rename", listing + output
+            assert is_called_incomplete or NO_EARLIER_ROW in listing, listing + output
+        if values != script.right_values and script.kind != "rename" and not has_gap:
+            assert is_called_incomplete, listing
+            earlier_rows = printed_rows(shop.history(printed_command(listing, "history")))
+            assert script.first_revision in [row.first_revision for row in earlier_rows], listing
+
+
+def write_right_values(shop, clock, scripts):
+    for script in scripts:
+        for key in script.keys:
+            shop.cluster.put(key, b"older")
+        for key, value in script.right_values.items():
+            shop.cluster.put(key, value)
+    pass_time(shop, clock, 60)
+    shop.compact_backed_up()
+    pass_time(shop, clock, 4 * HOUR_S)
+
+
+def make_mistakes(shop, clock, rng, scripts, *, has_gap):
+    """Run the scripts, and let two hours pass. A compaction falls between two of their parts.
+
+    Args:
+        has_gap: Whether that compaction drops revisions that no backup has.
+    """
+    for script in scripts:
+        if script.pauses:
+            script.run_part()
+    pass_time(shop, clock, 60)
+    for _ in range(2):
+        shop.compact_backed_up()
+        pass_time(shop, clock, 4 * HOUR_S)
+
+    compacted_part = rng.randrange(PARTS - 2)
+    for part in range(PARTS):
+        for script in rng.sample(scripts, len(scripts)):
+            script.run_part()
+        if part == compacted_part and has_gap:
+            shop.compact()
+        pass_time(shop, clock, 60)
+        if part == compacted_part:
+            shop.compact_backed_up()
+
+    pass_time(shop, clock, 2 * HOUR_S)
+    shop.compact_backed_up()
+
+
+def test_a_time_after_an_empty_start_is_not_answered_from_the_discarded_clusters_backup(
+    cluster, clock, monkeypatch, capsys
+):
+    shop = Shop(cluster, monkeypatch, capsys, has_changes=False)
+    cluster.put(b"/app/discarded")
+    shop.back_up()
+    clock.jump(600)
+    cluster.start_empty()
+    shop.start_new_process()
+    cluster.put(b"/app/right")
+    cluster.put(b"/other")
+
+    exit_code, output = shop.run("/app/ --prefix --prune --at latest --yes")
+
+    assert (exit_code, list(shop.values(b"/app/"))) == (2, [b"/app/right"]), output
