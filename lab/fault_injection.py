@@ -112,7 +112,18 @@ class FaultInjection(Observed):
         Raises:
             LabError: the lab was started without ``links=True``.
         """
-        self._tell("/links", cut=sorted(pairs))
+        self._tell("/cut-links", links=sorted(pairs))
+
+    def reject_links(self, pairs: Iterable[tuple[str, str]]) -> None:
+        """Reset the open and the future connections of exactly these pairs of members, and accept all others.
+
+        Args:
+            pairs: instance ids, of the member that connects and of the member that it connects to; empty heals all.
+
+        Raises:
+            LabError: the lab was started without ``links=True``.
+        """
+        self._tell("/reject-links", links=sorted(pairs))
 
     def cut_off_functions(self, instance_ids: Iterable[str]) -> None:
         """Let the functions' new connections to exactly these instances time out. Peers and clients still connect."""

@@ -98,10 +98,11 @@ def carry_out(site: Site, hosts: Mapping[str, Host], order: dict[str, Any]) -> N
         LabError: the lab was started without what it needs.
     """
     match order["what"]:
-        case "cut-links":
+        case "cut-links" | "reject-links":
             if site.links is None:
                 raise LabError("the lab was not started with links=True")
-            site.links.cut((source, target) for source, target in order["links"])
+            block = site.links.cut if order["what"] == "cut-links" else site.links.reject
+            block((source, target) for source, target in order["links"])
         case "fill-disk" | "free-disk":
             if site.disks is None:
                 raise LabError("the hosts have no disks of their own")

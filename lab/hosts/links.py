@@ -24,11 +24,14 @@ class Links:
     """Listens where peers are advertised, and forwards each connection to the etcd behind, link by link.
 
     A link is a pair of instance ids, from and to. Over a cut link no byte passes, and neither end is closed; delayed
-    data arrives when the link is healed. Everything happens in one event loop in a thread of its own.
+    data arrives when the link is healed. A link can also reset the connections that its first instance opens, as a
+    firewall does that rejects them. Everything happens in one event loop in a thread of its own.
     """
 
     def __init__(self) -> None:
         self._cut: frozenset[Link] = frozenset()
+        self._rejected: frozenset[Link] = frozenset()
+        self._connections: dict[tuple[asyncio.StreamWriter, asyncio.StreamWriter], Link] = {}
         self._etcds: dict[int, str] = {}
         self._servers: dict[str, asyncio.Server] = {}
         self._forwarding: set[asyncio.Future[None]] = set()
@@ -39,6 +42,10 @@ class Links:
     def cut(self, links: Iterable[Link]) -> None:
         """Cut exactly these links and heal all others; done when it returns."""
         self._call(self._set_cut(frozenset(links)))
+
+    def reject(self, links: Iterable[Link]) -> None:
+        """Reset the open and the future connections of exactly these links; done when it returns."""
+        self._call(self._set_rejected(frozenset(links)))
 
     def runs(self, instance_id: str, pid: int) -> None:
         """Register a process as an instance's etcd, so that its connections can be recognised."""
@@ -80,6 +87,12 @@ class Links:
         self._cut, changed, self._changed = links, self._changed, asyncio.Event()
         changed.set()
 
+    async def _set_rejected(self, links: frozenset[Link]) -> None:
+        self._rejected = links
+        for ends, link in self._connections.items():
+            if link in links:
+                _reset(*ends)
+
     async def _passable(self, link: Link) -> None:
         while link in self._cut:
             await self._changed.wait()
@@ -105,9 +118,15 @@ class Links:
         except OSError:
             _reset(writer)
             return
+        if (source, target) in self._rejected:
+            _reset(writer, to_target)
+            return
+
+        self._connections[writer, to_target] = (source, target)
         await asyncio.gather(
             self._carry(reader, to_target, (source, target)), self._carry(from_target, writer, (target, source))
         )
+        del self._connections[writer, to_target]
         writer.close()
         to_target.close()
 
@@ -125,8 +144,9 @@ class Links:
             _reset(writer)
 
 
-def _reset(writer: asyncio.StreamWriter) -> None:
-    """End a connection with RST."""
-    if not writer.transport.is_closing():
-        writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-        writer.transport.abort()
+def _reset(*writers: asyncio.StreamWriter) -> None:
+    """End connections with RST."""
+    for writer in writers:
+        if not writer.transport.is_closing():
+            writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            writer.transport.abort()

@@ -170,8 +170,8 @@ class Control:
                 self._publish_image(request)
             case ["renew"]:
                 self._orders.give("renew")
-            case ["links"]:
-                self._orders.give("cut-links", links=request["cut"])
+            case [("cut-links" | "reject-links") as what]:
+                self._orders.give(what, links=request["links"])
             case ["instances", instance_id, ("fill-disk" | "free-disk") as what]:
                 self._orders.give(what, instance_id=instance_id)
             case ["orders", seq, "done"]:

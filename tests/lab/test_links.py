@@ -97,3 +97,23 @@ def test_where_no_etcd_listens_the_connection_is_reset(linked: Linked) -> None:
     linked.server.close()
     with pytest.raises(ConnectionResetError), linked.connect() as a:
         a.recv(1)
+
+
+def test_a_rejected_link_resets_its_open_and_its_new_connections_until_it_is_restored(linked: Linked) -> None:
+    with linked.connect() as a, linked.accept() as b:
+        a.sendall(b"hello")
+        assert b.recv(5) == b"hello"
+        linked.links.reject([("b", "a")])  # b has opened no connection
+        assert is_quiet(a)
+
+        linked.links.reject([("a", "b")])
+        for end in (a, b):
+            with pytest.raises(ConnectionResetError):
+                end.recv(1)
+
+    with pytest.raises(ConnectionResetError), linked.connect() as a:
+        a.recv(1)
+
+    linked.links.reject([])
+    with linked.connect() as a:
+        assert is_quiet(a)
