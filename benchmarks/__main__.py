@@ -106,6 +106,8 @@ def membership(results: Results, clusters: Mapping[str, Deployed | ByHand | Bash
         time.sleep(_SETTLE_S)
         for name, cluster in clusters.items():
             results.add(f"replace a dead {role}, s", name, cluster.replace(leader=role == "leader"))
+            if isinstance(cluster, Deployed):
+                results.add(f"check the links of the {role}'s replacement, s", name, cluster.link_check_s())
             if role == "follower" and not isinstance(cluster, ByHand):
                 results.add("agent at a first boot, s", name, cluster.first_boot_s)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import math
 import re
 import signal
@@ -11,10 +12,13 @@ import threading
 import time
 from collections.abc import Mapping
 from contextlib import suppress
+from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
 from etcd_aws_cluster.api.parameters import Parameter
+from etcd_aws_cluster.api.reasons import Reason
 from lab import Lab
 from lab.kv import FAILURES, Kv
 from lab.paths import ROOT, LabError
@@ -44,6 +48,7 @@ class Deployed:
         self.tls = lab.tls
         self.urls = lab.client_urls
         self.first_boot_s = 0.0
+        self._replaced_at_ms = 0
 
     def deploy(self, more_settings: Mapping[str, str] | None = None) -> None:
         """Deploy the stack, and turn off what would make a time depend on luck or on the simulator."""
@@ -91,11 +96,24 @@ class Deployed:
         """Kill a host and report it to the group. Return the seconds until its replacement is in service."""
         victim = self.member(leader=leader)
         began = self._begin(cold=cold)
+        self._replaced_at_ms = int(time.time() * 1000)
         self._kill_and_report(victim)
         took_s = self._wait(began, "InService")
         self.first_boot_s = self._wait(began, "agent-done") - self._wait(began, "agent-started")
         self._wait_until_healed()
         return took_s
+
+    def link_check_s(self) -> float:
+        """Return how long the controller has waited for the links of the member that the last :meth:`replace` added."""
+        self._lab.run_now(_TIMEOUT_S)  # the log of the previous run may not be complete until then
+        lines = self._lab.function_log(since_ms=self._replaced_at_ms)
+        entries = [json.loads(line) for line in lines if line.startswith("{")]
+        decisions = [entry for entry in entries if entry.get("message") == "decision"]
+        return sum(
+            _logged_at(following) - _logged_at(decision)
+            for decision, following in pairwise(decisions)
+            if decision["reason"] == Reason.LEARNER_UNREACHED.name
+        )
 
     def detect_and_replace(self, ec2: str, patience_s: float) -> tuple[float, float]:
         """Kill a host without a report. Return the seconds until its replacement launches, and until it is in service.
@@ -198,3 +216,7 @@ class Deployed:
                 self._lab.send_scheduled_event()
                 next_run += _SCHEDULE_S
         raise TimeoutError(f"waited {timeout_s:g} s for {count} times {state}; now {self._lab.instances()}")
+
+
+def _logged_at(entry: Mapping[str, Any]) -> float:
+    return datetime.fromisoformat(entry["timestamp"]).timestamp()

@@ -5,6 +5,7 @@ No change may cost the quorum, even if no unresponsive voter returns and a new m
 - With one of three voters down, only that voter can be removed, and none can be added.
 - With one of five voters down, any one voter can be removed, or one can be added.
 - With two of five voters down, only those two can be removed.
+- If two of three voters cannot reach each other, the leader cannot be removed.
 
 So a healthy voter is removed after its replacement has joined, and a dead voter before its replacement joins.
 """
@@ -35,6 +36,10 @@ def remove_first_safe(cluster: FormedCluster, members: Sequence[Member], reason:
 
 
 def _refuse_removal(cluster: FormedCluster, member: Member) -> Refuse:
-    is_last_voter = len(cluster.membership.voters) == 1 and not member.is_learner
-    reason = Reason.LAST_VOTER if is_last_voter else Reason.QUORUM_AT_RISK
+    if len(cluster.membership.voters) == 1 and not member.is_learner:
+        reason = Reason.LAST_VOTER
+    elif cluster.is_needed_as_leader(member):
+        reason = Reason.LINK_BROKEN
+    else:
+        reason = Reason.QUORUM_AT_RISK
     return Refuse(reason=reason, detail=f"removing {member}")

@@ -12,7 +12,7 @@ import pytest
 from etcd_aws_cluster.api.diagnosis import MemberState, Service
 from etcd_aws_cluster.api.symptoms import FAILING_STARTS, Symptom
 from etcd_aws_cluster.core.facts.etcd_alarms import write_fence
-from etcd_aws_cluster.core.facts.model import EtcdAlarm, MemberMetrics
+from etcd_aws_cluster.core.facts.model import EtcdAlarm
 from etcd_aws_cluster.core.facts.stall import Stall
 from etcd_aws_cluster.core.observation.diagnosis import diagnose
 from etcd_aws_cluster.core.observation.view import view_without_group
@@ -144,18 +144,3 @@ def test_a_termination_counts_after_ec2_has_forgotten_the_instance():
 
     assert diagnose(view_without_group(view.stored, view.statuses, NOW)).service is Service.UNKNOWN
     assert diagnose(view_without_group(stored, view.statuses, NOW)).service is Service.DOWN
-
-
-@pytest.mark.parametrize(
-    ("active", "tolerance"),
-    [({2: [1], 3: [1]}, 0), ({2: [1], 3: [1, 2]}, 1), ({2: [1]}, 1), ({1: [3], 2: [3], 3: [1, 2]}, 1)],
-    ids=["both followers", "only one follower", "unknown", "the leader has served the follower's read"],
-)
-def test_a_link_between_followers_costs_a_failure_if_both_miss_it(active, tolerance):
-    idle = MemberMetrics(wal_syncs=1, slow_wal_syncs=0, lineage="", compactions=0, compact_revision=0)
-    metrics = {mid(number): replace(idle, active_peers=frozenset(map(mid, peers))) for number, peers in active.items()}
-    statuses = [
-        replace(each, leader_id=mid(1), metrics=metrics.get(each.member_id, idle)) for each in statuses_of(THREE)
-    ]
-
-    assert diagnose(a_view(statuses=statuses)).failure_tolerance == tolerance

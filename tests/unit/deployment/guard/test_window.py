@@ -9,7 +9,7 @@ from etcd_aws_cluster.core.facts.model import EtcdAlarm
 from etcd_aws_cluster.core.observation.diagnosis import diagnose
 from etcd_aws_cluster.core.stored.record import FaultTimer
 from etcd_aws_cluster.deployment.guard.window import is_image_update, window_problems
-from tests.builders import NOW, a_member, a_record, a_view, iid, statuses_of
+from tests.builders import NOW, a_member, a_record, a_view, iid, mid, statuses_of
 
 THREE = tuple(a_member(n) for n in (1, 2, 3))
 RESTARTS = {iid(2): tuple(int(NOW) - 60 * n for n in range(FAILING_STARTS, 0, -1))}
@@ -29,6 +29,7 @@ def reporting(**fields):
         (a_view(silent=[2, 3]), "no quorum is confirmed"),
         (reporting(members=None, symptom=Symptom.NO_LEADER), "the cluster has no quorum"),
         (reporting(symptom=Symptom.SLOW), "only 0 of 3 members are healthy"),
+        (replace(a_view(), broken_links={frozenset({mid(2), mid(3)})}), "i-02 and i-03 cannot reach each other"),
         (reporting(is_stalled=True), "the cluster commits no writes"),
         (reporting(alarms=frozenset({EtcdAlarm(1, "NOSPACE")})), "an alarm of etcd blocks writes"),
         (a_view(record=replace(a_record(THREE), starts=RESTARTS)), "etcd keeps restarting on i-02"),

@@ -1,0 +1,82 @@
+"""Whether a learner has the links that it needs as a voter (docs/contributing/decisions/0010).
+
+A learner can catch up over its own connection to the leader, and etcd then promotes it. That proves no other link.
+
+Either end of a link can show that it works. A link counts as missing only if the metrics of at least one end were read,
+so unreadable metrics block nothing.
+"""
+
+from ..facts.links import Link
+from ..facts.model import Member, MemberId, MemberMetrics
+from .view import Membership, View
+
+
+def describe_missing_links(view: View, membership: Membership, learner: Member) -> str | None:
+    """Name the peer URLs that cannot be reached. Return None if there are none, or if the learner does not run yet."""
+    if not _is_running(membership, learner.member_id):
+        return None
+    if _is_uncalled(membership, learner.member_id):
+        return f"no voter has reached {learner}"
+    if learner.member_id not in membership.responding:
+        return None  # it may not have applied the member list yet, and then it connects to nobody new
+
+    voters = _remaining_voters(view, membership)
+    unlinked = [voter for voter in voters if _lacks_link(view, membership, learner.member_id, voter.member_id)]
+    if unlinked:
+        return f"{learner} has no link to {', '.join(map(str, unlinked))}"
+    return None
+
+
+def _is_running(membership: Membership, learner: MemberId) -> bool:
+    """Whether the learner's etcd runs. While it waits for a snapshot, it serves nothing, but connects to voters."""
+    return learner in membership.responding or any(voter.has_met(learner) for voter in _voters_metrics(membership))
+
+
+def _is_uncalled(membership: Membership, learner: MemberId) -> bool:
+    """Whether no voter has connected to the learner's peer URL. Two such members could never reach each other."""
+    voters = _voters_metrics(membership)
+    if any(learner in voter.reached_peers for voter in voters):
+        return False
+
+    own = _peer_metrics(membership, learner)
+    followers = membership.healthy - {membership.leader}
+    if own is None or not followers:
+        return bool(voters)
+
+    # This is faster than the probe. A learner sends a follower only heartbeats, over a connection that the follower
+    # has opened. But it replies to a leader over its own connections too, so former leaders prove nothing.
+    callers = (followers & own.receivers).difference(own.received_bytes)
+    return not callers
+
+
+def _remaining_voters(view: View, membership: Membership) -> list[Member]:
+    """Return the healthy voters, without those that can leave as soon as the learner votes.
+
+    Otherwise a voter whose own network is at fault would keep out its replacement.
+    """
+    healthy = [voter for voter in membership.voters if voter.member_id in membership.healthy]
+    leaving = {instance.instance_id for instance in view.group.instances if view.is_leaving(instance)}
+    staying = [voter for voter in healthy if membership.owners[voter.member_id] not in leaving]
+    return staying if len(staying) + 1 >= view.group.desired else healthy
+
+
+def _lacks_link(view: View, membership: Membership, learner: MemberId, voter: MemberId) -> bool:
+    """Whether the two have never been connected in either direction, or have lost their link since."""
+    if Link((learner, voter)) in view.broken_links:
+        return True
+
+    ends = ((_peer_metrics(membership, learner), voter), (_peer_metrics(membership, voter), learner))
+    reports = [metrics.has_met(peer) for metrics, peer in ends if metrics]
+    return bool(reports) and not any(reports)
+
+
+def _voters_metrics(membership: Membership) -> list[MemberMetrics]:
+    return [metrics for voter in membership.healthy if (metrics := _peer_metrics(membership, voter))]
+
+
+def _peer_metrics(membership: Membership, member_id: MemberId) -> MemberMetrics | None:
+    """Return a member's metrics; None if they were not read, or say nothing about its peers."""
+    status = membership.responding.get(member_id)
+    if status is None or status.metrics is None or status.metrics.active_peers is None:
+        return None
+    return status.metrics

@@ -1,0 +1,119 @@
+"""Finds the followers that have lost their link to each other (docs/contributing/decisions/0010).
+
+etcd's gauge of active peers names such a pair, but it can stay 0 after a partition has healed. So it is confirmed with
+the heartbeats that both members receive. The bytes that they send prove nothing, because those grow on a dead
+connection too.
+"""
+
+from collections.abc import Collection, Mapping
+from concurrent.futures import Executor
+from itertools import combinations
+
+from ..core.errors import EtcdError
+from ..core.facts.links import Link
+from ..core.facts.model import MemberId, MemberMetrics
+from ..core.facts.releases import LINK_HEARTBEAT_S, link_heartbeat_bytes
+from ..core.observation.view import Membership, View, recorded_membership
+from ..core.ports import Clock, EtcdApi
+
+_LATE_HEARTBEAT_S = 0.5
+_MAX_PERIODS = 4
+"""A longer sample would not fit into the margin at the end of a run."""
+_MAX_AGE_S = 60
+
+
+class BrokenLinks:
+    """Confirms broken links, for one run.
+
+    Attributes:
+        confirmed: The broken links between the members that follow the leader, as of the last update.
+    """
+
+    def __init__(self, etcd: EtcdApi, clock: Clock, pool: Executor) -> None:
+        self.confirmed: frozenset[Link] = frozenset()
+        self._etcd = etcd
+        self._clock = clock
+        self._pool = pool
+        self._suspects: frozenset[Link] = frozenset()
+        self._sampled_at = clock.monotonic()
+
+    def update(self, view: View) -> bool:
+        """Check the links that the view's metrics show as inactive. Return whether that took a sample of 4 to 7 s."""
+        membership = recorded_membership(view)
+        suspects = _inactive_links(_followers_metrics(membership), membership) if membership else frozenset()
+        is_current = suspects <= self._suspects and self._clock.monotonic() - self._sampled_at < _MAX_AGE_S
+        self._suspects = suspects
+        if membership is None or not suspects or is_current:
+            self.confirmed &= suspects
+            return False
+
+        self.confirmed = self._confirm(suspects, membership)
+        self._sampled_at = self._clock.monotonic()
+        return True
+
+    def _confirm(self, suspects: frozenset[Link], membership: Membership) -> frozenset[Link]:
+        """Return the links that stay inactive during a sample, and whose ends both miss heartbeats meanwhile."""
+        ends = {member_id for link in suspects for member_id in link}
+        # etcd counts the heartbeats of all peers together, and each peer may send one more than expected. With as many
+        # periods as peers, those cannot make up for a peer that is silent.
+        periods = min(len(membership.members) - 1, _MAX_PERIODS)
+
+        before = self._read(ends, membership)
+        self._clock.sleep(periods * LINK_HEARTBEAT_S + _LATE_HEARTBEAT_S)
+        after = self._read(ends, membership)
+
+        missing_a_peer = {
+            member_id: metrics
+            for member_id, metrics in after.items()
+            if member_id in before and _misses_a_peer(membership, member_id, before[member_id], metrics, periods)
+        }
+        return suspects & _inactive_links(missing_a_peer, membership)
+
+    def _read(self, member_ids: Collection[MemberId], membership: Membership) -> Mapping[MemberId, MemberMetrics]:
+        """Return the current metrics of those members that respond."""
+
+        def read(member_id: MemberId) -> MemberMetrics | None:
+            try:
+                return self._etcd.read_metrics(membership.responding[member_id].endpoint)
+            except EtcdError:
+                return None
+
+        readings = zip(member_ids, self._pool.map(read, member_ids), strict=True)
+        return {member_id: metrics for member_id, metrics in readings if metrics}
+
+
+def _followers_metrics(membership: Membership) -> Mapping[MemberId, MemberMetrics]:
+    """Return the metrics of the healthy followers and of the learner. Each of them has its link to the leader."""
+    followers = membership.healthy.union(learner.member_id for learner in membership.learners) - {membership.leader}
+    return {
+        member_id: status.metrics
+        for member_id, status in membership.responding.items()
+        if member_id in followers and status.metrics
+    }
+
+
+def _inactive_links(metrics: Mapping[MemberId, MemberMetrics], membership: Membership) -> frozenset[Link]:
+    """Return the links that both ends report as inactive. A restart or a frozen process affects only one end.
+
+    A learner's link is left out until it has worked once. The learner is held back anyway, and needs no sample.
+    """
+    links = set()
+    for one, other in combinations(metrics, 2):
+        is_inactive = metrics[one].is_inactive(other) and metrics[other].is_inactive(one)
+        has_worked = metrics[one].has_met(other) or metrics[other].has_met(one)
+        if is_inactive and (has_worked or {one, other} <= membership.healthy):
+            links.add(Link((one, other)))
+    return frozenset(links)
+
+
+def _misses_a_peer(
+    membership: Membership, member_id: MemberId, before: MemberMetrics, after: MemberMetrics, periods: int
+) -> bool:
+    """Whether a member has received fewer heartbeats than its peers have sent. False if it has restarted meanwhile."""
+    if after.lineage != before.lineage:
+        return False
+
+    running = {*membership.responding, *(after.active_peers or ())}
+    peers = running.intersection(member.member_id for member in membership.members) - {member_id}
+    expected_bytes = len(peers) * periods * link_heartbeat_bytes(membership.responding[member_id].version)
+    return after.heartbeat_bytes - before.heartbeat_bytes < expected_bytes

@@ -1,0 +1,241 @@
+"""Joins and departures over many runs of the controller, while links between members are missing.
+
+Also tests lambda_src/etcd_aws_cluster/core/observation/learner_links.py.
+"""
+
+import itertools
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from etcd_aws_cluster.api.reasons import Reason
+from etcd_aws_cluster.core.errors import EtcdError, InvariantViolationError
+from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.facts.policy import Policy
+from etcd_aws_cluster.core.invariants import check
+from etcd_aws_cluster.core.observation.view import FormedCluster, recorded_membership
+from etcd_aws_cluster.core.polling import PollIntervals
+from etcd_aws_cluster.core.rules import actions
+from etcd_aws_cluster.core.rules.restarting_members import obstacle_to_losing_voter
+from tests.support.statuses import observed, printed, status
+from tests.world import formed
+
+
+def replace_instance(world, instance_id):
+    """Terminate an instance, and return its replacement, which has no member yet."""
+    world.group.terminate(instance_id)
+    world.group.advance()
+    (new,) = world.group.held(Transition.LAUNCHING)
+    return new
+
+
+def peer_url(world, instance_id):
+    return world.etcd.processes[instance_id].peer_url
+
+
+def with_uncallable_learner(**options):
+    world = formed(**options)
+    leaving = world.followers()[0]
+    learner = replace_instance(world, leaving)
+    world.etcd.close_peer_port(learner)
+    world.live(minutes=2)
+    return world, leaving, learner
+
+
+@pytest.mark.parametrize("is_attached", [False, True], ids=["own group", "attached group"])
+def test_a_learner_that_nobody_can_call_is_named_and_joins_once_it_is_reached(is_attached, capsys):
+    world, _, learner = with_uncallable_learner(policy=Policy(group_is_attached=is_attached))
+
+    assert learner not in world.voters()
+    assert peer_url(world, learner) in printed(capsys, status(world))
+
+    world.etcd.repair_network()
+    world.live(minutes=2)
+    assert learner in world.voters()
+    assert world.is_as_desired()
+
+
+def test_a_learner_without_a_link_to_one_follower_joins_once_it_has_that_link():
+    world = formed()
+    leaving, staying = world.followers()
+    learner = replace_instance(world, leaving)
+    world.etcd.cut(learner, staying)
+    world.live(minutes=2)
+
+    assert learner not in world.voters()
+    assert peer_url(world, staying) in status(world)["plan"]["detail"]
+
+    world.etcd.repair_network()
+    world.live(minutes=2)
+    assert world.is_as_desired()
+
+
+def test_a_learner_that_loses_a_link_while_it_catches_up_is_held_back():
+    world = formed()
+    world.etcd.catches_up_at_once = False
+    leaving, staying = world.followers()
+    learner = replace_instance(world, leaving)
+    world.live(minutes=1)
+
+    world.etcd.cut(learner, staying)
+    world.etcd.catch_up(learner)
+    world.live(minutes=2)
+    assert learner not in world.voters()
+
+
+def test_a_leaving_voter_whose_own_links_are_broken_does_not_keep_out_its_replacement():
+    world = formed()
+    leaving, staying = world.followers()
+    learner = replace_instance(world, leaving)
+    world.etcd.cut(leaving, staying)
+    world.etcd.cut(leaving, learner)
+    world.live(minutes=2)
+
+    assert world.is_as_desired()
+    assert status(world)["well"]
+
+
+def test_a_learner_that_is_held_back_does_not_prolong_the_wait_of_a_leaving_voter():
+    world, leaving, learner = with_uncallable_learner()
+    waits_until = world.store.record.leaving_since[leaving] + world.policy.replacement_wait.total_seconds()
+    assert leaving in world.voters()
+
+    world.clock.advance(timedelta(seconds=waits_until - world.clock.now()))
+    assert world.run().reason == Reason.LEARNER_UNREACHED.name
+    assert world.voters().isdisjoint({leaving, learner})
+
+
+def test_a_learner_that_never_gets_its_links_is_given_up():
+    world, _, learner = with_uncallable_learner()
+    world.live(minutes=20)
+
+    assert world.is_as_desired()
+    assert learner not in world.voters()
+
+
+def fail_metrics(world, monkeypatch, fails):
+    read_metrics = world.etcd.read_metrics
+
+    def read(endpoint):
+        if fails():
+            raise EtcdError("no answer", timed_out=True)
+        return read_metrics(endpoint)
+
+    monkeypatch.setattr(world.etcd, "read_metrics", read)
+
+
+def test_unreadable_metrics_block_no_join(monkeypatch):
+    world = formed()
+    fail_metrics(world, monkeypatch, lambda: True)
+    learner = replace_instance(world, world.followers()[0])
+    world.live(minutes=2)
+
+    assert learner in world.voters()
+
+
+def test_one_lost_response_lets_no_learner_pass(monkeypatch):
+    world = formed(1)
+    learner = replace_instance(world, world.leader())
+    world.etcd.close_peer_port(learner)
+    world.live(minutes=1)
+
+    fail_metrics(world, monkeypatch, itertools.cycle([True, False, False]).__next__)
+    world.live(minutes=2)
+    assert learner not in world.voters()
+
+
+def test_a_learner_is_promoted_promptly_after_its_links_have_shown(monkeypatch):
+    monkeypatch.setattr("tests.world.POLL_INTERVALS", PollIntervals())
+    world = formed()
+    learner = replace_instance(world, world.followers()[0])
+    world.etcd.close_peer_port(learner)
+    waited_s = []
+
+    def show_links_after_two_seconds():
+        world.let_hosts_act()
+        if learner in world.etcd.processes and learner not in world.voters():
+            waited_s.append(world.clock.now() - world.etcd.processes[learner].started_at)
+            if waited_s[-1] >= 2:
+                world.etcd.repair_network()
+
+    world.clock.on_advance = show_links_after_two_seconds
+    world.run()
+
+    assert learner in world.voters()
+    assert 2 <= waited_s[-1] < 2.4  # simulated time
+
+
+def test_the_leader_stays_while_the_others_could_not_elect_a_successor():
+    world = formed()
+    leader = world.leader()
+    world.etcd.cut(*world.followers())
+    world.group.suspend_launches()
+    world.group.terminate(leader)
+    world.live(minutes=15)
+
+    assert world.run().reason == Reason.LINK_BROKEN.name
+    assert world.leader() == leader
+    assert world.write()
+
+    world.etcd.repair_network()
+    world.live(minutes=1)
+    assert leader not in world.voters()
+
+
+def test_a_leaving_leader_hands_over_to_its_replacement_despite_a_broken_link():
+    world = formed()
+    followers = world.followers()
+    world.etcd.cut(*followers)
+    new = replace_instance(world, world.leader())
+    world.live(minutes=10)
+
+    assert world.leader() == new
+    assert world.voters() == {new, *followers}
+
+
+def test_no_defragmentation_moves_the_leadership_to_a_follower_with_a_broken_link():
+    world = formed()
+    leader, voters = world.leader(), world.voters()
+    world.etcd.cut(*world.followers())
+    world.etcd.fragment(world.cluster(), free_bytes=world.etcd.quota_bytes * 2 // 3)
+    world.live(minutes=10)
+
+    assert sum(change.startswith("defragment") for change in world.etcd.changes) == 2
+    assert (world.leader(), world.voters()) == (leader, voters)
+
+
+def test_a_leader_that_keeps_restarting_is_not_given_up_while_a_link_is_broken():
+    world = formed()
+    world.etcd.cut(*world.followers())
+    view = observed(world)
+    record = view.stored.record
+    cluster = FormedCluster(
+        view=view,
+        policy=world.policy,
+        stored_record=record,
+        desired_record=record,
+        membership=recorded_membership(view),
+    )
+
+    assert obstacle_to_losing_voter(cluster, world.leader()) == Reason.LINK_BROKEN.value
+    assert obstacle_to_losing_voter(cluster, world.followers()[0]) is None
+
+
+def test_the_second_check_refuses_to_promote_a_learner_without_its_links():
+    world, _, learner = with_uncallable_learner()
+
+    with pytest.raises(InvariantViolationError, match="lacks a link"):
+        check(observed(world), actions.PromoteMember(world.etcd.processes[learner].member_id))
+
+
+def test_the_second_check_refuses_to_remove_a_leader_that_could_get_no_successor():
+    world = formed()
+    world.etcd.cut(*world.followers())
+    world.group.terminate(world.leader())
+    view = observed(world)
+    removal = actions.RemoveMember(recorded_membership(view).leader)
+
+    check(replace(view, broken_links=frozenset()), removal)
+    with pytest.raises(InvariantViolationError, match="broken link"):
+        check(view, removal)

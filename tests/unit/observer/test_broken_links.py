@@ -1,0 +1,102 @@
+"""What the controller and the status make of a link that breaks between two followers."""
+
+import pytest
+
+from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.core.errors import EtcdError
+from tests.support.statuses import observed, printed, status
+from tests.world import formed
+
+
+def cut_followers(world):
+    pair = world.followers()[:2]
+    world.etcd.cut(*pair)
+    return pair
+
+
+def zero_gauges(world, one, other):
+    world.etcd.processes[one].outdated_peers = frozenset({other})
+    world.etcd.processes[other].outdated_peers = frozenset({one})
+
+
+@pytest.mark.parametrize("version", ["3.4.45", "3.6.17", "3.7.4"])
+def test_a_broken_link_pages_and_replaces_nobody(version, capsys):
+    world = formed(version=version)
+    voters = world.voters()
+    one, other = cut_followers(world)
+
+    response = status(world)
+    assert (response["well"], response["failure_tolerance"], response["alarms"]) == (False, 0, ["QuorumAtRisk"])
+    text = printed(capsys, response)
+    assert "tolerates NO failure" in text
+    assert f"{one} and {other} cannot reach" in text or f"{other} and {one} cannot reach" in text
+
+    world.live(minutes=30)
+    assert world.telemetry.gauges[Metric.QUORUM_AT_RISK] == 1
+    assert world.voters() == world.in_service() == voters
+
+    world.etcd.repair_network()
+    assert status(world)["well"]
+    world.live(minutes=1)
+    assert world.telemetry.gauges[Metric.QUORUM_AT_RISK] == 0
+
+
+def test_five_voters_with_a_broken_link_are_degraded_and_page_nobody():
+    world = formed(5)
+    cut_followers(world)
+
+    response = status(world)
+    assert (response["well"], response["failure_tolerance"], response["alarms"]) == (False, 1, [])
+
+
+@pytest.mark.parametrize("size", [3, 5, 9])
+def test_gauges_that_stay_0_on_a_working_link_page_nobody(size):
+    world = formed(size)
+    zero_gauges(world, *world.followers()[:2])
+
+    for _ in range(10):  # each sample begins at another moment between two heartbeats
+        assert status(world)["well"]
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_extra_heartbeats_of_the_other_peers_hide_no_broken_link(size):
+    world = formed(size)
+    cut_followers(world)
+
+    for _ in range(10):
+        assert observed(world).broken_links
+
+
+@pytest.mark.parametrize("fault", ["restart", "stop", "set_defragmenting"])
+def test_a_link_is_not_confirmed_if_one_end_restarts_stops_or_defragments_during_the_sample(fault):
+    world = formed()
+    one, other = world.followers()
+    zero_gauges(world, one, other)
+
+    def inject():
+        getattr(world.etcd, fault)(one)
+        zero_gauges(world, one, other)
+
+    world.clock.on_advance = inject
+    assert observed(world).broken_links == set()
+
+
+def test_only_a_link_that_both_ends_miss_costs_a_sample():
+    world = formed()
+    one, other = world.followers()
+    world.etcd.processes[one].outdated_peers = frozenset({other})
+    began = world.clock.monotonic()
+
+    assert status(world)["well"]
+    assert world.clock.monotonic() == began
+
+
+def test_unreadable_metrics_confirm_nothing(monkeypatch):
+    world = formed()
+    cut_followers(world)
+
+    def refuse(_endpoint):
+        raise EtcdError("no answer", timed_out=True)
+
+    world.clock.on_advance = lambda: monkeypatch.setattr(world.etcd, "read_metrics", refuse)
+    assert observed(world).broken_links == set()
