@@ -309,7 +309,7 @@ class Keys:
             is_first_page = False
 
     def _fitting_keys(self, keys_in_range: int) -> int:
-        """Return how many keys of a range a page may have. Their sizes are unknown, so assume they fill the database."""
+        """Return how many of a range's keys fit into a page, in the worst case that the range fills the database."""
         return keys_in_range * _LISTING_PAGE_BYTES // max(1, self.database_bytes)
 
     def _watch(self, request: Mapping[str, object]) -> Generator[Mapping[str, Any]]:
