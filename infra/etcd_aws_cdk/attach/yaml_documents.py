@@ -46,7 +46,7 @@ class _Loader(yaml.SafeLoader):
         return super().compose_node(parent, index)
 
 
-_Loader.add_constructor("tag:yaml.org,2002:int", _Loader.construct_yaml_str)
+_Loader.add_constructor("tag:yaml.org,2002:int", lambda loader, node: loader.construct_scalar(node))
 
 
 def parse_yaml(text: str) -> Document:
@@ -64,7 +64,7 @@ def parse_yaml(text: str) -> Document:
 
         nodes = _count_expanded(root)
         repeated_key = _repeated_key(root)  # first, because the construction merges mappings in place
-        return Document(loader.construct_document(root), nodes, repeated_key)  # type: ignore[no-untyped-call]
+        return Document(loader.construct_document(root), nodes, repeated_key)
     except (TooManyNodesError, RecursionError):  # an alias can also lead back to its own node
         raise TooManyNodesError from None
     except Exception as error:  # PyYAML raises errors of many types, as for `!!bool maybe`
