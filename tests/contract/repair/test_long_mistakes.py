@@ -6,6 +6,7 @@ etcd is real. The buckets are in memory, so that the clock can jump.
 import random
 import time
 from types import SimpleNamespace
+from typing import NamedTuple
 
 import pytest
 
@@ -99,21 +100,49 @@ def discard_a_cluster(shop, clock, scripts, writes):
     clock.jump(600)
     shop.cluster.start_empty()
     shop.start_new_process()
+    shop.back_up()  # the controller requests a snapshot after each start
+    clock.jump(1)
 
 
-@pytest.mark.parametrize(
-    ("seed", "has_changes", "has_gap", "discarded_writes"),
-    [(1, True, False, 400), (2, False, False, 400), (3, False, True, 400), (4, False, True, 20), (5, True, True, 20)],
-)
-def test_the_first_command_is_exact_or_the_output_says_what_it_does_not_cover(  # noqa: PLR0917
-    cluster, clock, monkeypatch, capsys, seed, has_changes, has_gap, discarded_writes
+class Case(NamedTuple):
+    """A history.
+
+    Attributes:
+        has_changes: Whether the cluster has continuous backup.
+        has_gap: Whether the compaction during the scripts drops revisions that no backup has.
+        is_early: Whether the scripts begin before the new cluster's second backup. Then none of them pauses.
+    """
+
+    seed: int
+    has_changes: bool = False
+    has_gap: bool = False
+    is_early: bool = False
+    discarded_writes: int = 300
+
+
+CASES = {
+    "continuous backup": Case(1, has_changes=True),
+    "snapshots": Case(2),
+    "soon after the start": Case(3, is_early=True),
+    "gap": Case(4, has_gap=True, discarded_writes=20),
+    "gap in the continuous backup": Case(5, has_changes=True, has_gap=True, discarded_writes=20),
+}
+
+
+@pytest.mark.parametrize("case", CASES.values(), ids=CASES.keys())
+def test_the_first_command_is_exact_or_the_output_says_what_it_does_not_cover(
+    cluster, clock, monkeypatch, capsys, case
 ):
-    rng = random.Random(seed)  # noqa: S311
-    shop = Shop(cluster, monkeypatch, capsys, has_changes=has_changes)
-    scripts = [Script(shop, rng, kind, pauses=pauses) for kind in FLAGS for pauses in (False, True)]
-    discard_a_cluster(shop, clock, scripts, discarded_writes)
-    write_right_values(shop, clock, scripts)
-    make_mistakes(shop, clock, rng, scripts, has_gap=has_gap)
+    rng = random.Random(case.seed)  # noqa: S311
+    shop = Shop(cluster, monkeypatch, capsys, has_changes=case.has_changes)
+    pause_choices = [False] if case.is_early else [False, True]
+    scripts = [Script(shop, rng, kind, pauses=pauses) for kind in FLAGS for pauses in pause_choices]
+    discard_a_cluster(shop, clock, scripts, case.discarded_writes)
+    write_right_values(shop, scripts)
+    if not case.is_early:
+        pass_hours(shop, clock)
+        begin_and_pause(shop, clock, scripts)
+    make_mistakes(shop, clock, rng, scripts, has_gap=case.has_gap)
 
     for script in scripts:
         damaged_values = shop.values(script.prefix)
@@ -126,25 +155,36 @@ def test_the_first_command_is_exact_or_the_output_says_what_it_does_not_cover(  
 
         values = shop.values(script.prefix)
         assert b"discarded" not in values.values(), listing + output
-        assert exit_code == 0 or (has_gap and values == damaged_values), listing + output
+        assert exit_code == 0 or (case.has_gap and values == damaged_values), listing + output
         if values != script.right_values:
-            assert script.pauses or has_gap or script.kind == "rename", listing + output
+            assert script.pauses or case.has_gap or script.kind == "rename", listing + output
             assert is_called_incomplete or NO_EARLIER_ROW in listing, listing + output
-        if values != script.right_values and script.kind != "rename" and not has_gap:
+        if values != script.right_values and script.kind != "rename" and not case.has_gap:
             assert is_called_incomplete, listing
             earlier_rows = printed_rows(shop.history(printed_command(listing, "history")))
             assert script.first_revision in [row.first_revision for row in earlier_rows], listing
 
 
-def write_right_values(shop, clock, scripts):
+def write_right_values(shop, scripts):
     for script in scripts:
         for key in script.keys:
             shop.cluster.put(key, b"older")
         for key, value in script.right_values.items():
             shop.cluster.put(key, value)
+
+
+def pass_hours(shop, clock):
     pass_time(shop, clock, 60)
-    shop.compact_backed_up()
-    pass_time(shop, clock, 4 * HOUR_S)
+    for _ in range(2):
+        shop.compact_backed_up()
+        pass_time(shop, clock, 2 * HOUR_S)
+
+
+def begin_and_pause(shop, clock, scripts):
+    for script in scripts:
+        if script.pauses:
+            script.run_part()
+    pass_hours(shop, clock)
 
 
 def make_mistakes(shop, clock, rng, scripts, *, has_gap):
@@ -153,14 +193,6 @@ def make_mistakes(shop, clock, rng, scripts, *, has_gap):
     Args:
         has_gap: Whether that compaction drops revisions that no backup has.
     """
-    for script in scripts:
-        if script.pauses:
-            script.run_part()
-    pass_time(shop, clock, 60)
-    for _ in range(2):
-        shop.compact_backed_up()
-        pass_time(shop, clock, 4 * HOUR_S)
-
     compacted_part = rng.randrange(PARTS - 2)
     for part in range(PARTS):
         for script in rng.sample(scripts, len(scripts)):
