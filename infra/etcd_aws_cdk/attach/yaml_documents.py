@@ -46,7 +46,7 @@ class _Loader(yaml.SafeLoader):
         return super().compose_node(parent, index)
 
 
-_Loader.add_constructor("tag:yaml.org,2002:int", lambda loader, node: loader.construct_scalar(node))
+_Loader.add_constructor("tag:yaml.org,2002:int", _Loader.yaml_constructors["tag:yaml.org,2002:str"])
 
 
 def parse_yaml(text: str) -> Document:
