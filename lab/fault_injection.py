@@ -188,6 +188,10 @@ class FaultInjection(Observed):
         """Let EC2 refuse launches in exactly these availability zones. Auto Scaling then launches in the others."""
         self._tell("/zones", refused=sorted(zones))
 
+    def age_group(self, seconds: float) -> None:
+        """Let Auto Scaling report that the cluster's group was created this much earlier."""
+        self._tell(f"/groups/{self.state.cluster}/age", seconds=seconds)
+
     def boot_never(self, count: int = 1) -> None:
         """Let the next instances that are launched run without their host ever starting agent or etcd."""
         self._tell("/boot/never", count=count)

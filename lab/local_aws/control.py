@@ -134,6 +134,9 @@ class Control:
                 self._simulator.post.duplicate = int(request.get("duplicate", 0))
             case ["instances", instance_id, "power-off"]:
                 self._power_off(instance_id, str(request.get("ec2", "terminated")))
+            case ["groups", name, "age"]:
+                with self._simulator.lock:
+                    self._simulator.scaling.group(name).created_at -= float(request["seconds"])
             case ["instances", instance_id, "expire"]:
                 self._expire(instance_id)
             case _:
