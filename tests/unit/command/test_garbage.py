@@ -13,7 +13,7 @@ class Cycle:
 
 collect_less_garbage()
 first = weakref.ref(Cycle())
-for _ in range(200_000):
+for _ in range(800_000):
     Cycle()
 print("collected" if first() is None else "kept", end="")
 """

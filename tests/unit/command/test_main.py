@@ -121,7 +121,8 @@ def test_a_caller_that_gives_arguments_gets_the_exception_of_a_crash(functions):
 def test_the_command_starts_without_modules_that_few_subcommands_need():
     code = "import sys, etcd_aws.cli; print(*sys.modules)"
     modules = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
-    assert not {"aws_cdk", "pydantic", "rich.progress", "etcd_aws_cluster.core.facts.model"} & set(modules)
+    slow_modules = {"aws_cdk", "boto3.s3.transfer", "pydantic", "rich.progress", "etcd_aws_cluster.core.facts.model"}
+    assert not slow_modules & set(modules)
 
 
 def test_the_command_imports_boto3s_stubs_only_for_type_checking():
