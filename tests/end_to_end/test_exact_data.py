@@ -145,8 +145,12 @@ def test_a_clone_has_the_writes_from_before_the_command(lab, terminal):
 
 def test_a_move_loses_no_write(lab, terminal):
     with Client(lab, new_keys("/moved/")).writing() as client:
-        for step in commands_of("migrate.md", "Move to a new cluster"):
-            terminal.run(f"{step.strip()} --yes")
+        rehearsal, stop, copy = (step.strip() for step in commands_of("migrate.md", "Move to a new cluster"))
+        assert "other will have the data of" in terminal.run(f"! {rehearsal}")  # without a terminal, nobody agrees
+        client.wait_for_writes(10)
+
+        terminal.run(f"{stop} --yes")
+        assert "may be missing" not in terminal.run(f"{copy} --yes")
 
     assert client.acknowledged.keys() <= keys_of_other(terminal, "/moved/")
 
@@ -164,5 +168,7 @@ def test_a_deletion_by_cloudformation_keeps_the_last_write(lab, terminal):
         stacks.delete_stack(StackName=stack["StackId"])
         lab.wait_for(is_deleted, SETTLE_S, "the stack's deletion")
 
-    terminal.run(f"etcd-aws restore other --from s3://{bucket} --yes")
+    command = f"etcd-aws restore other --from s3://{bucket}"
+    assert command in terminal.run("! etcd-aws restore other --from cluster:etcd --yes")
+    terminal.run(f"{command} --yes")
     assert client.acknowledged.keys() <= keys_of_other(terminal, "/late/")
