@@ -1,4 +1,7 @@
-"""What real etcd has after it has restored a snapshot with the changes that follow it."""
+"""What real etcd has after it has restored a snapshot with the changes that follow it.
+
+Also tests lambda_src/etcd_aws_cluster/buckets/revision_numbers.py.
+"""
 
 from __future__ import annotations
 
