@@ -96,7 +96,7 @@ def test_a_deletion_loses_no_write_after_an_outage_of_the_functions(lab):
 
 def test_a_deletion_loses_no_write_during_a_pause(lab):
     bucket = lab.backup_bucket()
-    lab.etcd_aws("pause", "--for", "2h")
+    lab.etcd_aws("pause", "--for", "2h", "--reason", "disk test")
 
     with Clients(lab.client_urls, lab.tls) as clients:
         begin_deletion(lab)()
