@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import time
 from itertools import permutations
 
 import pytest
@@ -14,6 +15,9 @@ from lab.paths import ROOT
 from tests.support.lab_harness import SETTLE_S, LabHarness
 
 pytestmark = [pytest.mark.end_to_end, pytest.mark.real_etcd, pytest.mark.timeout(1800)]
+
+SLOWEST_PROBE_S = 10
+"""After this time, etcd's metrics show each link that works."""
 
 
 @pytest.fixture(scope="module")
@@ -73,12 +77,18 @@ def replace_while_paused(lab, instance_id):
 
 
 def assert_held_back(lab, learner, detail):
-    """Wait until the status names the fault, and assert that a whole run of the controller promotes nobody."""
+    """Wait until the status names the fault, and assert that the controller keeps waiting for the learner's links."""
     cluster = LabHarness(lab)
     lab.wait_for(lambda: detail in read_status(lab)["plan"]["detail"], SETTLE_S, f"the status to show {detail!r}")
-    cluster.run_controller()
 
-    assert cluster.run_controller()["reason"] == Reason.LEARNER_UNREACHED.name
+    def is_controller_waiting():
+        decision = cluster.logged("decision")[-1]
+        return decision["reason"] == Reason.LEARNER_UNREACHED.name and learner in decision["detail"]
+
+    lab.send_scheduled_event()
+    lab.wait_for(is_controller_waiting, SETTLE_S, "the controller to wait for the learner's links")
+    time.sleep(SLOWEST_PROBE_S)
+
     assert learner not in lab.wait_for(cluster.voters, SETTLE_S, "the voters")
     assert lab.instances()[learner] == "Pending:Wait"
 

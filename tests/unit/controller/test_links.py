@@ -156,14 +156,14 @@ def test_a_learner_is_promoted_promptly_after_its_links_have_shown(monkeypatch):
         world.let_hosts_act()
         if learner in world.etcd.processes and learner not in world.voters():
             waited_s.append(world.clock.now() - world.etcd.processes[learner].started_at)
-            if waited_s[-1] >= 2:
+            if waited_s[-1] >= 2.1:
                 world.etcd.repair_network()
 
     world.clock.on_advance = show_links_after_two_seconds
     world.run()
 
     assert learner in world.voters()
-    assert 2 <= waited_s[-1] < 2.4  # simulated time
+    assert 2.1 <= waited_s[-1] < 2.5  # simulated time
 
 
 def test_the_leader_stays_while_the_others_could_not_elect_a_successor():

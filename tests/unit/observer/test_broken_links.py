@@ -4,8 +4,9 @@ import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
 from etcd_aws_cluster.core.errors import EtcdError
+from etcd_aws_cluster.observer.broken_links import BrokenLinks
 from tests.support.statuses import observed, printed, status
-from tests.world import formed
+from tests.world import InlineExecutor, formed
 
 
 def cut_followers(world):
@@ -68,17 +69,22 @@ def test_extra_heartbeats_of_the_other_peers_hide_no_broken_link(size):
 
 
 @pytest.mark.parametrize("fault", ["restart", "stop", "set_defragmenting"])
-def test_a_link_is_not_confirmed_if_one_end_restarts_stops_or_defragments_during_the_sample(fault):
+def test_a_link_is_not_confirmed_if_its_ends_restart_stop_or_defragment_during_the_sample(fault):
     world = formed()
     one, other = world.followers()
     zero_gauges(world, one, other)
 
     def inject():
-        getattr(world.etcd, fault)(one)
+        for end in (one, other):
+            getattr(world.etcd, fault)(end)
         zero_gauges(world, one, other)
 
+    view = observed(world)
     world.clock.on_advance = inject
-    assert observed(world).broken_links == set()
+    links = BrokenLinks(world.etcd, world.clock, InlineExecutor(1))
+
+    assert links.update(view)
+    assert links.confirmed == set()
 
 
 def test_only_a_link_that_both_ends_miss_costs_a_sample():

@@ -17,8 +17,6 @@ def describe_missing_links(view: View, membership: Membership, learner: Member) 
         return None
     if _is_uncalled(membership, learner.member_id):
         return f"no voter has reached {learner}"
-    if learner.member_id not in membership.responding:
-        return None  # it may not have applied the member list yet, and then it connects to nobody new
 
     voters = _remaining_voters(view, membership)
     unlinked = [voter for voter in voters if _lacks_link(view, membership, learner.member_id, voter.member_id)]
