@@ -9,7 +9,7 @@ import sys
 import threading
 import time
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, NoReturn, TypeVar
 from urllib.parse import urlsplit
@@ -29,7 +29,7 @@ _PERMANENT = (grpc.StatusCode.NOT_FOUND, grpc.StatusCode.OUT_OF_RANGE)
 _INVALID = ("request is too large", "larger than max", "too many operations", "duplicate key", "key is not provided")
 _FULL = "database space exceeded"
 # etcd returns these errors without having written anything.
-_REFUSED = ("PERMISSION_DENIED", "UNAUTHENTICATED", "INVALID_ARGUMENT", "too many requests")
+_REFUSED = ("UNAUTHENTICATED", "INVALID_ARGUMENT", "too many requests")
 _BYTE_ORDER_MARK = "\ufeff"  # a secret that was edited with Windows tools can have it
 _OPTIONS = [
     ("grpc.max_receive_message_length", -1),  # by default, a response is limited to 4 MiB
@@ -61,10 +61,12 @@ class Client(pyetcd.MultiEndpointEtcd3Client):  # type: ignore[misc]
     """The library's client, which also records when an operation must not be repeated."""
 
     def transaction(
-        self, compare: list[Any], success: list[Any], failure: list[Any], *, may_repeat: bool = False
+        self, compare: list[Any], success: Iterable[Any], failure: Iterable[Any], *, may_repeat: bool = False
     ) -> Any:  # noqa: ANN401
         """Run a transaction, also for ``replace`` and ``put_if_not_exists``. With ``may_repeat``, it may run twice."""
-        keys = _written_keys([*success, *failure])
+        success, failure = list(success), list(failure)  # a generator can be read only once
+        operations = _unnested([*success, *failure])
+        keys = _written_keys(operations)
         if may_repeat or not keys:
             return super().transaction(compare, success, failure)
 
@@ -75,9 +77,9 @@ class Client(pyetcd.MultiEndpointEtcd3Client):  # type: ignore[misc]
         may_have_written = True
         try:
             succeeded, responses = super().transaction(compare, success, failure)
-            may_have_written = bool(_written_keys(success if succeeded else failure))
+            may_have_written = bool(_written_keys(_unnested(success if succeeded else failure)))
         except grpc.RpcError as error:
-            may_have_written = not any(text in _describe(error) for text in _REFUSED)
+            may_have_written = not _is_refusal(error, has_reads=len(keys) < len(operations))
             raise
         finally:
             if may_have_written:
@@ -322,14 +324,28 @@ def follow(secret_name: str, prefix: str) -> Iterator[dict[bytes, bytes]]:
             etcd.close()
 
 
-def _written_keys(operations: list[Any]) -> list[Any]:
-    keys = []
+def _unnested(operations: list[Any]) -> list[Any]:
+    """Replace each nested transaction with the operations of both its branches."""
+    unnested = []
     for operation in operations:
         if isinstance(operation, pyetcd.transactions.Txn):
-            keys += _written_keys([*operation.success, *operation.failure])
-        elif not isinstance(operation, pyetcd.transactions.Get):
-            keys.append(operation.key)
-    return keys
+            operation.success, operation.failure = list(operation.success), list(operation.failure)
+            unnested += _unnested([*operation.success, *operation.failure])
+        else:
+            unnested.append(operation)
+    return unnested
+
+
+def _written_keys(operations: list[Any]) -> list[Any]:
+    return [operation.key for operation in operations if not isinstance(operation, pyetcd.transactions.Get)]
+
+
+def _is_refusal(error: grpc.RpcError, *, has_reads: bool) -> bool:
+    """Whether a transaction's error proves that it has written nothing."""
+    if error.code() == grpc.StatusCode.PERMISSION_DENIED:
+        # Before 3.7, the other members write if only a read is denied: https://github.com/etcd-io/etcd/issues/18667
+        return not has_reads
+    return any(text in _describe(error) for text in _REFUSED)
 
 
 def _is_permanent(error: Exception) -> bool:

@@ -95,9 +95,13 @@ def secret(tmp_path_factory):
     pki = Pki(directory / "pki")
     with closing(RealEtcd(find_binary(V3[-1]), directory, tls=pki.member_flags)) as hosts:
         hosts.form(["a"])
-        certificate, key = pki.files("shop", member("i-0b", "127.0.0.1"))
-        files = {"ca": pki.directory / "ca.pem", "cert": certificate, "key": key}
-        yield {"endpoint": hosts.endpoint("a"), **{name: Path(file).read_text() for name, file in files.items()}}
+        yield {"endpoint": hosts.endpoint("a"), **credentials_from(pki)}
+
+
+def credentials_from(pki):
+    certificate, key = pki.files("shop", member("i-0b", "127.0.0.1"))
+    files = {"ca": pki.directory / "ca.pem", "cert": certificate, "key": key}
+    return {name: Path(file).read_text() for name, file in files.items()}
 
 
 @pytest.fixture
@@ -113,7 +117,7 @@ def connect(etcd_client, secret):
     """Return a function that makes an ``Etcd``. By default it is so patient that only the relay makes requests fail."""
     connections = []
 
-    def connect(endpoint, *, is_patient=True):
+    def connect(endpoint, *, is_patient=True, credentials=secret):
         class Etcd(etcd_client.Etcd):
             def _connect(self):
                 client = super()._connect()
@@ -122,7 +126,7 @@ def connect(etcd_client, secret):
                 return client
 
         etcd = Etcd("shop")
-        response = {"SecretString": json.dumps(secret | {"endpoint": endpoint})}
+        response = {"SecretString": json.dumps(credentials | {"endpoint": endpoint})}
         etcd._secrets = SimpleNamespace(get_secret_value=lambda **_: response)
         connections.append(etcd)
         return etcd
@@ -202,6 +206,47 @@ def test_no_transaction_that_may_have_written_is_repeated(etcd_client, etcd, rel
 
     assert value_and_version(direct) == (b"90", 2)
     assert etcd.run(withdraw), "the next operation reconnects"
+
+
+@pytest.mark.parametrize("may_repeat", [False, True])
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_the_writes_of_a_generator_are_not_dropped(etcd, direct, is_nested, may_repeat):
+    def operation(client):
+        writes = iter(put_90(client))
+        if is_nested:
+            writes = iter([client.transactions.txn([], writes, [])])
+        return client.transaction([], writes, [], may_repeat=may_repeat)
+
+    assert etcd.run(operation)[0]
+    assert value_and_version(direct) == (b"90", 2)
+
+
+@pytest.mark.parametrize("has_read", [False, True])
+def test_a_denied_transaction_is_repeated_unless_it_also_reads(etcd_client, connect, tmp_path, has_read):
+    """Before etcd 3.7, the other members apply the write if only the read is denied."""
+    pki = Pki(tmp_path / "pki")
+    with closing(RealEtcd(find_binary(V3[-1]), tmp_path, tls=pki.member_flags)) as hosts:
+        hosts.form(["a"])
+        etcd = connect(hosts.endpoint("a"), credentials=credentials_from(pki))
+        etcd.run(lambda client: client.put(BALANCE, "100"))  # waits until etcd has started
+        etcd.run(enable_authentication)
+
+        def operation(client):
+            reads = [client.transactions.get(BALANCE)] if has_read else []
+            return client.transaction([], [*put_90(client), *reads], [])
+
+        with pytest.raises(ConnectionError, match="PERMISSION_DENIED") as failure:
+            etcd.run(operation, retry_for_s=0)
+
+    assert isinstance(failure.value, etcd_client.UnknownOutcomeError) is has_read
+
+
+def enable_authentication(client):
+    """Only root has permissions afterwards."""
+    messages = importlib.import_module("pyetcd").etcdrpc
+    client.authstub.UserAdd(messages.AuthUserAddRequest(name="root", password="root"), WAIT_S)
+    client.authstub.UserGrantRole(messages.AuthUserGrantRoleRequest(user="root", role="root"), WAIT_S)
+    client.authstub.AuthEnable(messages.AuthEnableRequest(), WAIT_S)
 
 
 def test_a_deposit_that_restores_the_old_value_does_not_cause_a_second_withdrawal(etcd_client, etcd, relay, direct):
