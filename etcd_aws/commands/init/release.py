@@ -61,10 +61,7 @@ def describe_defects(settings: Mapping[str, Any]) -> Iterator[str]:
     version = validate(settings).etcd_version
     if defect := permissions_warning(version):
         yield f"Warning: {defect}."
-        yield (
-            "Pin a fixed release before the first deployment, which refuses authentication with this one: "
-            f"etcd-aws pin {settings['cluster_name']}"
-        )
+        yield f"A new cluster with authentication needs a fixed release: etcd-aws pin {settings['cluster_name']}"
 
 
 def _keep_pin(settings: Mapping[str, Any], previous: PreviousSettings) -> ReleaseChoice:

@@ -149,7 +149,7 @@ def test_a_known_defect_is_reported_with_its_remedy_before_the_deployment(init, 
     assert f"Warning: etcd {LISTED} lets a malicious user" in before_next_step
     assert f"fixed in {NEWER}." in before_next_step
     assert "To repeat the lookup: etcd-aws pin orders\n" in before_next_step
-    assert "refuses authentication with this one: etcd-aws pin orders\n" in before_next_step
+    assert "needs a fixed release: etcd-aws pin orders\n" in before_next_step
 
 
 def test_the_lookup_uses_the_users_proxy_and_sends_no_token(github, init, monkeypatch):
