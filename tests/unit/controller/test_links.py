@@ -4,20 +4,24 @@ Also tests lambda_src/etcd_aws_cluster/core/observation/learner_links.py.
 """
 
 import itertools
+import math
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.core.errors import EtcdError, InvariantViolationError
-from etcd_aws_cluster.core.facts.model import Transition
+from etcd_aws_cluster.core.facts.model import EtcdAlarm, Transition
 from etcd_aws_cluster.core.facts.policy import Policy
 from etcd_aws_cluster.core.invariants import check
 from etcd_aws_cluster.core.observation.view import FormedCluster, recorded_membership
 from etcd_aws_cluster.core.polling import PollIntervals
 from etcd_aws_cluster.core.rules import actions
 from etcd_aws_cluster.core.rules.restarting_members import obstacle_to_losing_voter
+from etcd_aws_cluster.repair.function import Repair
+from tests.support.operations import with_compared_data
 from tests.support.statuses import observed, printed, status
 from tests.world import formed
 
@@ -104,6 +108,51 @@ def test_a_learner_that_is_held_back_does_not_prolong_the_wait_of_a_leaving_vote
     world.clock.advance(timedelta(seconds=waits_until - world.clock.now()))
     assert world.run().reason == Reason.LEARNER_UNREACHED.name
     assert world.voters().isdisjoint({leaving, learner})
+
+
+@pytest.mark.parametrize("responds", [True, False], ids=["links show late", "still copies the database"])
+def test_a_learner_that_starts_late_is_promoted_before_the_leaving_voter_is_removed(responds):
+    world = formed()
+    leaving = world.followers()[0]
+    learner = replace_instance(world, leaving)
+    world.boots[learner] = False
+    world.run()
+    world.clock.advance(world.policy.replacement_wait + timedelta(seconds=1))
+
+    world.etcd.close_peer_port(learner)
+    world.etcd.start(learner, world.policy.peer_url(world.group.instances[learner].private_ip), may_serve=responds)
+    assert world.run(run_s=15).reason == Reason.LEARNER_UNREACHED.name
+    assert leaving in world.voters()
+
+
+def with_five_voters_and_a_held_learner():
+    world = formed(5)
+    leaving, unlinked, *_ = world.followers()
+    learner = replace_instance(world, leaving)
+    world.etcd.cut(learner, unlinked)
+    world.live(minutes=1)
+    return world, learner, unlinked
+
+
+def test_a_voter_that_misses_a_reading_still_needs_its_link_to_the_learner():
+    world, learner, unlinked = with_five_voters_and_a_held_learner()
+    world.etcd.hang(world.endpoint(unlinked))
+    world.clock.on_advance = lambda: world.etcd.heal(world.endpoint(unlinked))
+    world.run()
+
+    assert learner not in world.voters()
+
+
+@pytest.mark.parametrize("fault", ["kill", "hang"])
+def test_a_voter_that_stays_down_needs_no_link_to_the_learner(fault):
+    world, learner, unlinked = with_five_voters_and_a_held_learner()
+    world.etcd.repair_network()
+    world.boots[unlinked] = False
+    getattr(world.etcd, fault)(world.endpoint(unlinked))
+    world.etcd.restart(learner)
+    world.run(run_s=60)
+
+    assert learner in world.voters()
 
 
 def test_a_learner_that_never_gets_its_links_is_given_up():
@@ -203,6 +252,44 @@ def test_no_defragmentation_moves_the_leadership_to_a_follower_with_a_broken_lin
 
     assert sum(change.startswith("defragment") for change in world.etcd.changes) == 2
     assert (world.leader(), world.voters()) == (leader, voters)
+
+
+def test_a_full_database_recovers_despite_a_broken_link():
+    world = formed()
+    world.etcd.compact()
+    leader = world.leader()
+    world.etcd.cut(*world.followers())
+    world.etcd.fragment(world.cluster(), free_bytes=world.etcd.quota_bytes)
+    world.etcd.alarms.add(EtcdAlarm(world.cluster().leader_id, "NOSPACE"))
+    world.live(minutes=10)
+
+    assert world.write()
+    assert world.leader() == leader
+
+
+def test_a_corrupt_leader_that_stays_for_a_broken_link_is_reported_with_that_cause():
+    world = with_compared_data()
+    world.etcd.cut(*world.followers())
+    world.damage(world.leader())
+    world.live(minutes=2)
+
+    assert Reason.LINK_BROKEN.value in status(world)["plan"]["detail"]
+
+
+@pytest.mark.parametrize("is_broken", [True, False])
+def test_free_space_moves_the_leadership_only_if_no_link_is_broken(is_broken, monkeypatch):
+    world = formed()
+    leader = world.leader()
+    if is_broken:
+        world.etcd.cut(*world.followers())
+    statuses = observed(world).statuses
+    followers = [f"{member.member_id:x}" for member in statuses if member.member_id != member.leader_id]
+    monkeypatch.setattr("etcd_aws_cluster.repair.function.Keys", Mock())
+    monkeypatch.setattr(Repair, "_healthy_statuses", lambda _: statuses)
+
+    Repair(world.etcd, [member.endpoint for member in statuses], math.inf).free_space(1, followers, force=True)
+
+    assert (world.leader() == leader) == is_broken
 
 
 def test_a_leader_that_keeps_restarting_is_not_given_up_while_a_link_is_broken():

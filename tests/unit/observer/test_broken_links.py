@@ -42,12 +42,13 @@ def test_a_broken_link_pages_and_replaces_nobody(version, capsys):
     assert world.telemetry.gauges[Metric.QUORUM_AT_RISK] == 0
 
 
-def test_five_voters_with_a_broken_link_are_degraded_and_page_nobody():
+def test_five_voters_with_a_broken_link_are_degraded_and_page_nobody(capsys):
     world = formed(5)
     cut_followers(world)
 
     response = status(world)
     assert (response["well"], response["failure_tolerance"], response["alarms"]) == (False, 1, [])
+    assert "#two-followers-cannot-reach-each-other" in printed(capsys, response)
 
 
 @pytest.mark.parametrize("size", [3, 5, 9])

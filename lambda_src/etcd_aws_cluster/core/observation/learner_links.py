@@ -10,6 +10,9 @@ from ..facts.links import Link
 from ..facts.model import Member, MemberId, MemberMetrics
 from .view import Membership, View
 
+_MAX_STALL_S = 30
+"""How long a voter can be unresponsive, and still needs a link to the learner."""
+
 
 def describe_missing_links(view: View, membership: Membership, learner: Member) -> str | None:
     """Name the peer URLs that cannot be reached. Return None if there are none, or if the learner does not run yet."""
@@ -48,14 +51,29 @@ def _is_uncalled(membership: Membership, learner: MemberId) -> bool:
 
 
 def _remaining_voters(view: View, membership: Membership) -> list[Member]:
-    """Return the healthy voters, without those that can leave as soon as the learner votes.
+    """Return the working voters, without those that can leave as soon as the learner votes.
 
     Otherwise a voter whose own network is at fault would keep out its replacement.
     """
-    healthy = [voter for voter in membership.voters if voter.member_id in membership.healthy]
+    working = [voter for voter in membership.voters if _is_working(view, membership, voter.member_id)]
     leaving = {instance.instance_id for instance in view.group.instances if view.is_leaving(instance)}
-    staying = [voter for voter in healthy if membership.owners[voter.member_id] not in leaving]
-    return staying if len(staying) + 1 >= view.group.desired else healthy
+    staying = [voter for voter in working if membership.owners[voter.member_id] not in leaving]
+    return staying if len(staying) + 1 >= view.group.desired else working
+
+
+def _is_working(view: View, membership: Membership, voter: MemberId) -> bool:
+    """Whether a voter is healthy, or may only have missed a reading. A voter that is down must block no repair."""
+    if voter in membership.healthy:
+        return True
+
+    leader = _peer_metrics(membership, membership.leader) if membership.leader else None
+    if leader is None or leader.is_inactive(voter):
+        return False
+
+    instance_id = membership.owners[voter]
+    record = view.stored.record
+    since = record.unresponsive_since.get(instance_id) if record and instance_id else None
+    return since is None or view.seconds_since(since) < _MAX_STALL_S
 
 
 def _lacks_link(view: View, membership: Membership, learner: MemberId, voter: MemberId) -> bool:

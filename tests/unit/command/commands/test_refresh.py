@@ -35,6 +35,17 @@ def test_a_refresh_that_would_interfere_with_a_restore_is_refused(cluster):
     assert not cluster.resizes
 
 
+def test_a_refresh_is_refused_while_two_followers_cannot_reach_each_other(cluster):
+    followers = cluster.world.followers()
+    cluster.world.etcd.cut(*followers)
+
+    exit_code, output = cluster.run("refresh etcd --yes")
+
+    assert exit_code == 2
+    assert "nothing was changed" in output
+    assert all(follower in output for follower in followers)
+
+
 def test_a_refresh_is_refused_while_a_member_cannot_be_matched_to_its_instance(cluster):
     cluster.world.etcd.rename(cluster.world.leader(), "i-0dead")
 
