@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -10,7 +10,7 @@ from boto3.session import Session
 from botocore.exceptions import BotoCoreError, ClientError
 from rich.filesize import decimal
 
-from etcd_aws_cluster.api.snapshots import BUCKET_TAG, LISTED_KINDS
+from etcd_aws_cluster.api.snapshots import BUCKET_TAG, LISTED_KINDS, NAMED
 from etcd_aws_cluster.aws.errors import error_code
 
 from ..times import to_minute
@@ -31,29 +31,45 @@ class _Bucket(NamedTuple):
     name: str
     newest_time: str = ""
     newest_bytes: int = 0
+    has_names: bool = False
 
 
 def describe_earlier_backups(
-    session: Session, cluster: str, *, bucket_in_use: Callable[[], str | None] = lambda: None, restore_into: str = ""
+    session: Session, cluster: str, *, bucket_in_use: str | None = None, restore_into: str = "", name: str | None = None
 ) -> str | None:
     """Return the command that restores each earlier bucket of this cluster name, the newest first.
+
+    Args:
+        name: The named snapshot that the operator wants, instead of the newest.
 
     Returns:
         None if no such bucket is found. One may still exist: 0.20.0 set no tag, and the search needs a permission.
     """
+    target = restore_into or cluster
+    snapshot = f"its snapshot {name}, if it has one" if name else "its newest snapshot"
+    selector = f" --at name={name}" if name else ""
+
+    lines = []
+    for bucket in _read_buckets(session, _tagged_buckets(session, cluster) - {bucket_in_use}):
+        lines += _describe(bucket, cluster)
+        lines.append(f"To replace all data of {target} with {snapshot}:")
+        lines.append(f"  etcd-aws restore {target} --from s3://{bucket.name}{selector}")
+    return "\n".join(lines) or None
+
+
+def mention_earlier_buckets(session: Session, cluster: str, bucket_in_use: Callable[[], str]) -> str | None:
+    """Name the earlier buckets, but no command. They stay for years, and long after their data is out of date."""
     names = _tagged_buckets(session, cluster)
-    if names and (own_bucket := bucket_in_use()):
-        names.discard(own_bucket)
-    if not names:  # the usual case, which need not wait for S3's client
+    if names:
+        names.discard(bucket_in_use())
+
+    lines = [line for bucket in _read_buckets(session, names) for line in _describe(bucket, cluster)]
+    if not lines:
         return None
-
-    s3 = session.client("s3", config=SHORT_TIMEOUTS)
-    buckets = [bucket for name in sorted(names) if (bucket := _read_bucket(s3, name))]
-    buckets.sort(key=lambda bucket: bucket.newest_time, reverse=True)
-    return "\n".join(_describe(bucket, cluster, restore_into or cluster) for bucket in buckets) or None
+    return "\n".join([*lines, f"To use such a bucket: {EXPLAIN_DESTROYED_CLUSTER}"])
 
 
-def describe_predecessor(session: Session, status: Status) -> str | None:
+def describe_predecessor(session: Session, status: Status, name: str | None = None) -> str | None:
     """Return where the data of a deleted cluster with the same name is. Only a cluster's first day has this notice."""
     if status.group is None or status.resumed_at or not status.service.has_quorum:
         return None
@@ -62,7 +78,7 @@ def describe_predecessor(session: Session, status: Status) -> str | None:
         return None
 
     own_bucket = status.backup.get("bucket") if status.backup else None
-    advice = describe_earlier_backups(session, status.cluster, bucket_in_use=lambda: own_bucket)
+    advice = describe_earlier_backups(session, status.cluster, bucket_in_use=own_bucket, name=name)
     if advice is None and status.has_restarted_empty:
         advice = f"If it replaces a deleted cluster, restore that cluster's backups: {EXPLAIN_DESTROYED_CLUSTER}"
     if advice is None:
@@ -80,27 +96,36 @@ def _tagged_buckets(session: Session, cluster: str) -> set[str]:
         return set()
 
 
+def _read_buckets(session: Session, names: Collection[str]) -> list[_Bucket]:
+    """Return the buckets that may have snapshots, the newest first."""
+    if not names:  # the usual case, which need not wait for S3's client
+        return []
+    s3 = session.client("s3", config=SHORT_TIMEOUTS)
+    buckets = [bucket for name in sorted(names) if (bucket := _read_bucket(s3, name))]
+    return sorted(buckets, key=lambda bucket: bucket.newest_time, reverse=True)
+
+
 def _read_bucket(s3: S3Client, name: str) -> _Bucket | None:
     """Return None if the bucket has no snapshot. AWS still lists a deleted bucket's tags for a while."""
     try:
-        objects = s3.list_objects_v2(Bucket=name, Delimiter="/").get("Contents", ())
+        listing = s3.list_objects_v2(Bucket=name, Delimiter="/")
     except ClientError as error:
         return None if error_code(error) == "NoSuchBucket" else _Bucket(name)
     except BotoCoreError:
         return _Bucket(name)
 
-    snapshots = [stored for stored in objects if stored["Key"] in LISTED_KINDS]
+    snapshots = [stored for stored in listing.get("Contents", ()) if stored["Key"] in LISTED_KINDS]
     if not snapshots:
         return None
     newest = max(snapshots, key=lambda stored: stored["LastModified"])
-    return _Bucket(name, newest["LastModified"].astimezone(UTC).isoformat(), newest["Size"])
+    has_names = any(folder["Prefix"] == NAMED for folder in listing.get("CommonPrefixes", ()))
+    return _Bucket(name, newest["LastModified"].astimezone(UTC).isoformat(), newest["Size"], has_names)
 
 
-def _describe(bucket: _Bucket, cluster: str, target: str) -> str:
+def _describe(bucket: _Bucket, cluster: str) -> Iterator[str]:
     content = "which could not be listed"
     if bucket.newest_time:  # the size exposes the bucket of a cluster that never had the data
         content = f"whose newest snapshot is from {to_minute(bucket.newest_time)} ({decimal(bucket.newest_bytes)})"
-    return (
-        f"{cluster} has an earlier bucket, {content}. To replace all data of {target} with its newest snapshot:\n"
-        f"  etcd-aws restore {target} --from s3://{bucket.name}"
-    )
+    yield f"{cluster} has an earlier bucket, {bucket.name}, {content}."
+    if bucket.has_names:
+        yield f"To list its named snapshots: aws s3 ls s3://{bucket.name}/{NAMED}{cluster}/"

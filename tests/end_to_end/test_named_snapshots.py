@@ -143,9 +143,16 @@ def test_after_cdk_destroy_and_cdk_deploy_a_printed_command_brings_back_the_last
 
     assert read(lab) == ""
     assert json.loads(lab.etcd_aws("status", "--output=json"))["resumed_at"] is None
-    for question in ("etcd-aws status etcd", "etcd-aws backup etcd --list", "! etcd-aws restore etcd name=golden"):
-        assert offered_commands(terminal.run(question)) == [command]
+    assert offered_commands(terminal.run("etcd-aws status etcd")) == [command]
+    (by_name,) = offered_commands(terminal.run("! etcd-aws restore etcd name=golden"))
 
     terminal.run(f"{command} --yes")
     assert read(lab) == "the last write"
     assert not offered_commands(lab.try_etcd_aws("status").stdout)
+
+    listing = terminal.run("etcd-aws backup etcd --list")
+    assert not offered_commands(listing)
+    (list_names,) = re.findall("aws s3 ls .*", listing)
+    assert "golden/" in terminal.run(list_names)
+    terminal.run(f"{by_name} --yes")
+    assert read(lab) == "golden"

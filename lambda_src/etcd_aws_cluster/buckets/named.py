@@ -20,6 +20,9 @@ from ..aws.errors import aws_call
 from ..core.errors import ClusterError, SnapshotError
 from .snapshots import SnapshotBucket, snapshots_in
 
+_MAX_SERIAL_READS = 10
+"""The report is usually on the newest manual snapshot. In a shared bucket, other clusters' may follow it."""
+
 
 class NamedSnapshots:
     """Finds and stores the snapshots that have a name."""
@@ -66,10 +69,11 @@ class NamedSnapshots:
         return [earlier for earlier in names if earlier.key not in keys]
 
     def _manual_snapshots_to_search(self) -> Sequence[Snapshot]:
-        """Return the snapshots that may have an earlier name. Usually the newest one shows that none does."""
+        """Return the snapshots that may have an earlier name: those since the last report that none is left."""
         snapshots = self._backups.list_keys([MANUAL])
-        if snapshots and EARLIER_NAMES in self._backups.own_metadata(snapshots[0]):
-            return ()
+        for index, snapshot in enumerate(snapshots[:_MAX_SERIAL_READS]):
+            if EARLIER_NAMES in self._backups.own_metadata(snapshot):
+                return snapshots[:index]
         return snapshots
 
     def _list_versions(self, name: str = "") -> Sequence[Mapping[str, Any]]:

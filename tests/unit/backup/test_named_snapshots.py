@@ -4,6 +4,8 @@ Also tests lambda_src/etcd_aws_cluster/backup/earlier_names.py, lambda_src/etcd_
 lambda_src/etcd_aws_cluster/api/named_snapshots.py.
 """
 
+from unittest.mock import Mock
+
 import pytest
 
 from etcd_aws_cluster.api.backup_operations import (
@@ -168,6 +170,18 @@ def test_a_scheduled_run_takes_no_manual_snapshot_without_an_earlier_name(backup
     backup.add_snapshot("manual.db")
     backup.invoke(run)
     assert stored_keys(backup) == ["manual.db", "daily.db"]
+
+
+def test_the_search_for_earlier_names_ends_at_the_clusters_last_report_in_a_shared_bucket(backup, monkeypatch):
+    old = backup.add_snapshot("manual.db")
+    upgrade(backup)
+    backup.add_snapshot("manual.db", owner=OTHER_OWNERS["cluster"])
+    head_object = Mock(wraps=backup.s3.head_object)
+    monkeypatch.setattr(backup.s3, "head_object", head_object)
+
+    backup.invoke(HOURLY_RUN)
+
+    assert old["version"] not in [call.kwargs.get("VersionId") for call in head_object.call_args_list]
 
 
 def test_a_snapshot_that_has_failed_after_the_copies_is_taken_by_the_next_run(backup, monkeypatch):

@@ -1,11 +1,17 @@
 """How the buckets of a cluster's earlier stacks are found."""
 
+import re
 from datetime import UTC, datetime
 
 import pytest
 
 from etcd_aws.client.clusters import not_found_message
-from etcd_aws.client.earlier_backups import EXPLAIN_DESTROYED_CLUSTER, describe_earlier_backups, describe_predecessor
+from etcd_aws.client.earlier_backups import (
+    EXPLAIN_DESTROYED_CLUSTER,
+    describe_earlier_backups,
+    describe_predecessor,
+    mention_earlier_buckets,
+)
 from etcd_aws.client.status import parse_status
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.statuses import status
@@ -33,19 +39,19 @@ def region(buckets, *, denied=()):
         if isinstance(day, str):
             raise aws_error(day, 400)
         stored = [{"Key": "last.db", "LastModified": datetime(2026, 1, day, tzinfo=UTC), "Size": 20_000}] if day else []
-        return {"Contents": stored}
+        return {"Contents": stored, "CommonPrefixes": [{"Prefix": "named/"}] if day == 1 else []}
 
     return FakeSession(respond)
 
 
 def offered(text):
-    return [line.partition("s3://")[2] for line in (text or "").splitlines() if "s3://" in line]
+    return [line.partition("--from s3://")[2] for line in (text or "").splitlines() if "--from s3://" in line]
 
 
 def test_each_earlier_bucket_gets_a_command_and_the_newest_comes_first():
     buckets = {"denied": "AccessDenied", "first": 1, "own": 20, "deleted": "NoSuchBucket", "second": 10, "empty": None}
 
-    text = describe_earlier_backups(region(buckets), "orders", bucket_in_use=lambda: "own", restore_into="staging")
+    text = describe_earlier_backups(region(buckets), "orders", bucket_in_use="own", restore_into="staging")
 
     assert offered(text) == ["second", "first", "denied"]
     assert "2026-01-10 00:00 UTC (20.0 kB)" in text
@@ -71,6 +77,23 @@ def new_cluster(**changes):
 
 def test_a_new_cluster_names_the_bucket_of_its_predecessor():
     assert offered(describe_predecessor(region({"old": 1, "own": 2}), new_cluster())) == ["old"]
+
+
+def test_the_name_that_the_operator_wants_stays_in_the_command():
+    session = region({"old": 1})
+    for text in (
+        describe_predecessor(session, new_cluster(), "golden"),
+        not_found_message(session, "orders", snapshot_name="golden"),
+    ):
+        assert offered(text) == ["old --at name=golden"]
+
+
+def test_a_list_names_earlier_buckets_and_their_named_snapshots_but_offers_no_restore():
+    text = mention_earlier_buckets(region({"old": 1, "plain": 2, "own": 3}), "orders", lambda: "own")
+
+    assert re.findall(r"earlier bucket, (\w+)", text) == ["plain", "old"]
+    assert re.findall("aws s3 ls .*", text) == ["aws s3 ls s3://old/named/orders/"]
+    assert "etcd-aws restore" not in text
 
 
 def test_the_first_cluster_of_its_name_has_no_notice():
