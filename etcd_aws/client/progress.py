@@ -14,7 +14,6 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from etcd_aws_cluster.api.group_remedies import cancel_refresh_command, suspension_obstacle
 from etcd_aws_cluster.api.names import LAUNCH_AND_TERMINATE
-from etcd_aws_cluster.api.reasons import Reason
 from etcd_aws_cluster.api.stage import StageName
 
 from ..clock import Clock
@@ -190,6 +189,15 @@ def _poll_interval_s(elapsed_s: float) -> float:
     return min(max(elapsed_s / 16, _MIN_POLL_INTERVAL_S), _MAX_POLL_INTERVAL_S)
 
 
+def _refusal_hint(status: Status) -> str | None:
+    """Return where to find the remedy if the waiting instances need an operator."""
+    if status.is_restoring:
+        return None
+    if status.has_lost_quorum:
+        return f"No instance can join without a quorum. {status_hint(status.cluster)}"
+    return status_hint(status.cluster) if status.is_start_refused else None
+
+
 def _reasons(status: Status) -> Iterator[str]:
     """Yield what delays the cluster: the controller's current step, obstacles to launches, and unhealthy members."""
     plan = status.plan
@@ -210,10 +218,8 @@ def _reasons(status: Status) -> Iterator[str]:
         yield "A new instance did not become a member in time. For the remedy: etcd-aws explain JoinTimeout"
     if group and (suspended := set(group["suspended"]).intersection(LAUNCH_AND_TERMINATE)):
         yield f"Manual change: {suspension_obstacle(status.cluster, suspended)}"
-    if hint := stopped_instances_hint(status):
+    if hint := stopped_instances_hint(status) or _refusal_hint(status):
         yield hint
-    elif plan.reason in {Reason.QUORUM_LOST, Reason.RECORD_MISSING} and not status.is_restoring:
-        yield f"No instance can join without a quorum. {status_hint(status.cluster)}"
     if hint := waiting_refresh_hint(status):
         yield hint
     for members_are, cause in unhealthy_members(status.members or ()):

@@ -9,7 +9,7 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
-from tests.support.operations import begin_deletion, count_running, discard, has_all_data, scale, with_data
+from tests.support.operations import begin_deletion, boot_slowly, count_running, discard, has_all_data, scale, with_data
 
 
 def stopped_without_parameters(*, age=timedelta(hours=1), **policy):
@@ -98,3 +98,43 @@ def test_a_group_that_survives_a_deletion_without_a_final_snapshot_does_not_star
     scale(world, 1)
 
     assert_is_refused(world)
+
+
+@pytest.mark.parametrize("is_withdrawn", [False, True], ids=["expired", "withdrawn"])
+def test_a_discard_that_has_ended_allows_no_empty_start(is_withdrawn):
+    world = with_data(1)
+    discard(world)
+    scale(world, 0, minutes=2)
+    if is_withdrawn:
+        del world.store.parameters["discard"]
+    else:
+        world.clock.advance(timedelta(hours=12))
+
+    scale(world, 1)
+
+    assert_is_refused(world)
+
+
+def test_a_discard_during_a_start_allows_no_empty_start_after_it_has_expired():
+    world = with_data(1)
+    scale(world, 0, minutes=2)
+    boot_slowly(world, 600)
+    scale(world, 1, minutes=1)
+    discard(world)
+    scale(world, 0, minutes=2)
+    world.clock.advance(timedelta(hours=12))
+
+    scale(world, 1)
+
+    assert_is_refused(world)
+
+
+def test_an_empty_cluster_that_failed_to_form_after_a_discard_gets_another_attempt():
+    world = with_data(1)
+    discard(world)
+    scale(world, 0, minutes=2)
+    world.boots["i-0002"] = False
+
+    scale(world, 1, minutes=20)
+
+    assert world.in_service() == {"i-0003"}

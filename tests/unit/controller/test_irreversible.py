@@ -53,6 +53,11 @@ def delete_stack_during_pause(world):
     delete_stack(world)
 
 
+def delete_stack_without_record(world):
+    delete_stack(world)
+    world.store.parameters.pop("record")
+
+
 def start(world):
     scale(world, 0, minutes=1)
     world.clock.advance(timedelta(hours=1))
@@ -79,6 +84,7 @@ SITUATIONS = [
     pytest.param(stop, id="end a cluster in a stop"),
     pytest.param(delete_stack, id="end a cluster in a deletion"),
     pytest.param(delete_stack_during_pause, id="end a paused cluster in a deletion"),
+    pytest.param(delete_stack_without_record, id="release unrecorded members in a deletion"),
     pytest.param(restore, id="end a cluster in a restore"),
     pytest.param(start, id="form an empty cluster"),
     pytest.param(form_without_controller, id="abandon a formation"),

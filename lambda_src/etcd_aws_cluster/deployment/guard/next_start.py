@@ -38,7 +38,7 @@ def has_data_awaiting_start(group: Group, stored: Stored, now: float) -> bool:
     record = stored.record
     if group.desired > 0 or record is None or record.group_arn != group.arn:
         return False
-    if now < stored.discard_until:
+    if stored.allows_empty_start(now):
         return False
     if has_cluster(record):
         return True  # the final snapshot is not stored yet
