@@ -68,7 +68,11 @@ def main() -> None:
     """Measure each size once, and print the table."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.rollback", description=__doc__)
     parser.add_argument("--keys", type=int, nargs="+", default=[1000, 100_000, 250_000], help="the sizes to measure")
-    counts = sorted(parser.parse_args().keys)  # the peak memory of a process only rises
+    parser.add_argument(
+        "--from-snapshot", action="store_true", help="let the command read a snapshot, not etcd's history"
+    )
+    options = parser.parse_args()
+    counts = sorted(options.keys)  # the peak memory of a process only rises
 
     results = Results(_OURS, _FLOOR, _RATIO, _MEMORY)
     with tempfile.TemporaryDirectory(prefix="bench-") as folder, Lab(Path(folder, "lab")) as lab:
@@ -76,7 +80,7 @@ def main() -> None:
         with Kv(lab.tls, (_TIMEOUT_S, _TIMEOUT_S)) as kv:
             application = _Application(kv, lab.client_urls()[0])
             for count in counts:
-                for column, value in _measure(lab, application, count).items():
+                for column, value in _measure(lab, application, count, from_snapshot=options.from_snapshot).items():
                     results.add(f"{count:,} keys", column, value)
     print(results.table())
 
@@ -91,7 +95,7 @@ def _deploy(lab: Lab) -> None:
     lab.etcd_aws("history", _PREFIX)
 
 
-def _measure(lab: Lab, application: _Application, count: int) -> Mapping[str, float]:
+def _measure(lab: Lab, application: _Application, count: int, *, from_snapshot: bool) -> Mapping[str, float]:
     """Rename the keys. The loop rolls that back, and the command rolls back the loop, which is the same work."""
     application.call("deleterange", **_range(_PREFIX))
     application.call("compaction", revision=application.revision(), physical=True)
@@ -101,10 +105,15 @@ def _measure(lab: Lab, application: _Application, count: int) -> Mapping[str, fl
     renamed = _items("v2", count)
     application.change(renamed)
     application.call("deleterange", **_range(f"{_PREFIX}v1/"))
-    before_loop = str(application.revision() + 1)
+    restore_point = ["--before", str(application.revision() + 1)]
+    if from_snapshot:
+        lab.etcd_aws("backup", "--name", f"renamed-{count}")
+        restore_point = ["--at", f"name=renamed-{count}"]
 
     floor_s = _timed(lambda: _plain_rollback(lab, application, original_revision))
-    ours_s = _timed(lambda: lab.etcd_aws("restore-keys", _PREFIX, "--prefix", "--prune", "--before", before_loop, "-y"))
+    if from_snapshot:
+        application.call("compaction", revision=application.revision(), physical=True)
+    ours_s = _timed(lambda: lab.etcd_aws("restore-keys", _PREFIX, "--prefix", "--prune", *restore_point, "--yes"))
     if application.read() != renamed:
         raise LabError(f"the rollback of {count} keys was not exact")
     return {_OURS: ours_s, _FLOOR: floor_s, _RATIO: ours_s / floor_s, _MEMORY: _peak_memory_mib(lab)}

@@ -39,7 +39,6 @@ def migrate(lab):
                 store_changes(lab)
             if number == 20:
                 compact(lab)
-        kv.put(url, "/shop/schema", "2")
 
 
 def age_history(lab):
@@ -59,7 +58,6 @@ def test_a_renaming_migration_is_rolled_back_exactly_and_the_rollback_is_undone_
     with Kv(lab.tls, PATIENT_S) as kv:
         for number in range(COUNT):
             kv.put(lab.client_urls()[0], f"/shop/items/{number:02}", f"item {number}")
-    lab.etcdctl.run("put", "/shop/items/00", "changed")
     original = values(lab)
     lab.etcd_aws("backup", "--name", "before-migration")
 
@@ -70,17 +68,17 @@ def test_a_renaming_migration_is_rolled_back_exactly_and_the_rollback_is_undone_
         age_history(lab)
 
         listing = lab.try_etcd_aws("restore-keys", "/shop/", "--prefix", "--prune", "--yes").stdout
-        assert int(re.search(r"Of (\d+) rows", listing)[1]) > 2 * COUNT, listing
-        assert "that this command does not undo" in listing
-
-        output = lab.etcd_aws("restore-keys", "/shop/", "--prefix", "--prune", "--at", "name=before-migration", "--yes")
+        output = run_printed(lab, re.search(r"^etcd-aws restore-keys .*", listing, re.MULTILINE)[0])
         assert values(lab) == original
-        assert f"will be DELETED: {COUNT + 1} keys" in output
+        assert f"will be DELETED: {COUNT} keys" in output
         assert output.splitlines()[-1].startswith("'/shop/' has exactly")
 
         age_history(lab)
         run_printed(lab, re.search(r"\n  (etcd-aws restore-keys .*)", output)[1])
         assert values(lab) == migrated
+
+        lab.etcd_aws("restore-keys", "/shop/", "--prefix", "--prune", "--at", "name=before-migration", "--yes")
+        assert values(lab) == original
 
     assert other_application.history.writes
     assert other_application.problems() == []

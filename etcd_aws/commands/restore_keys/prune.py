@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from etcd_aws_cluster.api.key_names import readings
 from etcd_aws_cluster.api.payloads import KeySelection, LostKeys
 
@@ -42,6 +44,15 @@ def require_prunable(keys: KeySelection, lost: LostKeys, description: str) -> No
             f"nothing was changed: no key begins with '{keys['prefix']}' in the data to restore ({description}), so "
             "--prune would empty the prefix. Choose another restore point, or delete the keys with etcdctl"
         )
+
+
+def deletions_by_folder(keys: KeySelection, lost: LostKeys) -> Iterator[str]:
+    """Yield a line for each folder that loses keys, because a few names can hide the application's own keys."""
+    counts = lost.get("deletes_by_folder", {})
+    for folder, count in counts.items():
+        yield f"  {count} directly under {folder}" if folder == keys["prefix"] else f"  {count} under {folder}"
+    if remaining := deletion_count(lost) - sum(counts.values()):
+        yield f"  {remaining} in other folders"
 
 
 def check_result(repair: RepairClient, keys: KeySelection, preview: LostKeys, description: str, again: str) -> None:

@@ -7,6 +7,7 @@ A restored cluster continues above the revisions of the cluster before it. But a
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from ..core.stored.record import ClusterRecord
 from ..core.stored.revisions import has_started_empty
@@ -14,11 +15,9 @@ from .metadata import SnapshotInfo
 
 
 def since_empty_start(newest_first: Iterable[SnapshotInfo]) -> Iterator[SnapshotInfo]:
-    """Yield the snapshots with a known revision, back to those of the last cluster that started empty."""
+    """Yield snapshots back to those of the last cluster that started empty."""
     first_cluster = None
     for info in newest_first:
-        if not info.revision:
-            continue
         if first_cluster not in {None, info.cluster}:
             return
         if has_started_empty(info.revision):
@@ -26,11 +25,25 @@ def since_empty_start(newest_first: Iterable[SnapshotInfo]) -> Iterator[Snapshot
         yield info
 
 
-def may_have_reused(record: ClusterRecord | None, revision: int, newest: SnapshotInfo) -> bool:
-    """Whether the record's cluster has no snapshot yet, and may have started empty and written this revision again."""
-    if record is None or record.cluster_id is None or newest.cluster == f"{record.cluster_id:x}":
-        return False
+def ambiguity(record: ClusterRecord | None, newest_first: Iterator[SnapshotInfo], oldest: SnapshotInfo) -> str | None:
+    """Return why the revisions of a cluster that started empty can have two meanings, and the remedy, or None."""
+    newest = next(newest_first)
+    current_cluster = newest.cluster
+    if record and record.cluster_id is not None:
+        current_cluster = f"{record.cluster_id:x}"
+        restore = record.restore_progress
+        is_known_to_be_restored = restore is not None and restore.generation == record.generation
+        if current_cluster != newest.cluster and not is_known_to_be_restored:
+            return (
+                "the current cluster has no snapshot yet, and may have started empty. Take a snapshot with etcd-aws "
+                "backup, and try again. Or choose a backup by its time or its name"
+            )
 
-    restore = record.restore_progress
-    is_known_to_be_restored = restore is not None and restore.generation == record.generation
-    return has_started_empty(revision) and not is_known_to_be_restored
+    last_empty = next((info for info in chain([newest], newest_first) if has_started_empty(info.revision)), None)
+    if last_empty and last_empty.cluster not in {current_cluster, oldest.cluster}:
+        # No snapshot says which backup the current cluster has restored.
+        return (
+            "the cluster has started empty, and was then restored or started, with data from before or after that. "
+            "Choose a backup by its time or its name"
+        )
+    return None

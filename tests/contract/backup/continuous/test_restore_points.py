@@ -145,6 +145,20 @@ def test_a_revision_selects_no_data_from_before_an_empty_start(
         cluster.points.select({"revision": revisions[2]})
 
 
+def test_a_restore_point_that_failed_verification_says_whether_its_revision_still_selects_it(
+    cluster: BackedUpMember, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cluster.points, "suspects", lambda _point: ["a segment"])
+    cluster.snapshot()
+    point = cluster.latest_point()
+    assert not cluster.points.describe(point)["is_revision_reused"]
+
+    cluster.wait_for_next_second()
+    cluster.start_empty()
+    cluster.snapshot()
+    assert cluster.points.describe(point)["is_revision_reused"]
+
+
 def test_a_revision_selects_nothing_until_a_cluster_that_may_have_started_empty_has_a_snapshot(
     cluster: BackedUpMember,
 ) -> None:
