@@ -146,6 +146,7 @@ def test_a_refresh_names_a_learner_that_nobody_can_call_and_continues_once_it_is
     output = tmp_path / "refresh.txt"
     command = [sys.executable, "-u", "-m", "etcd_aws", "refresh", lab.state.cluster, "--yes"]
     pause(lab)
+    lab.refresh()  # the command starts none during a pause, but it follows one that is running
 
     with output.open("w") as file:
         refresh = subprocess.Popen(command, cwd=ROOT, env=lab.operator_environment(), stdout=file, stderr=file)
