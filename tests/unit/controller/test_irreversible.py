@@ -54,8 +54,10 @@ def delete_stack_during_pause(world):
 
 
 def delete_stack_without_record(world):
-    delete_stack(world)
     world.store.parameters.pop("record")
+    with no_member_responds(world, None):  # so that the controller has not written the record again
+        world.run()
+    delete_stack(world)
 
 
 def start(world):
