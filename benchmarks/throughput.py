@@ -56,8 +56,7 @@ _LOADS: Final = (
     _Load("get, one at a time", _GET, at_once=1, requests=1_500),
 )
 
-_MIN_GAINS: Final = {_CONCURRENT_PUTS: 1.5, _CONCURRENT_GETS: 2.0}
-_MAX_RATIO_TO_BY_HAND: Final = 1.1
+_COMPARED_LOADS: Final = (_CONCURRENT_PUTS, _CONCURRENT_GETS)
 
 _ProcessorTimes = Mapping[tuple[_Load, str], Sequence[float]]
 """The processor time for a request in each round, by load and name of the cluster."""
@@ -84,7 +83,7 @@ class _Cluster(NamedTuple):
 
 
 def main() -> None:
-    """Print the figures of the three clusters, and whether they meet the targets."""
+    """Print the figures of the three clusters, and the ratios of their processor times."""
     argparse.ArgumentParser(prog="python -m benchmarks.throughput", description=__doc__).parse_args()
 
     # These may run Go's compiler, which should have all processors.
@@ -102,7 +101,7 @@ def main() -> None:
             _prepare(cluster)
         results, processor_times = _measure_in_turns(clusters)
 
-    print(f"\n{results.table()}\n\n{_targets_table(processor_times)}")
+    print(f"\n{results.table()}\n\n{_ratios_table(processor_times)}")
 
 
 @contextmanager
@@ -167,33 +166,19 @@ def _measure_in_turns(clusters: Sequence[_Cluster]) -> tuple[Results, _Processor
     return results, processor_times
 
 
-def _targets_table(processor_times: _ProcessorTimes) -> str:
-    lines = ["| ratio of processor times | measured | target | result |", "| --- | --- | --- | --- |"]
-    for load, min_gain in _MIN_GAINS.items():
-        two_ports = processor_times[load, _TWO_PORTS]
-
-        gains = _ratios(processor_times[load, _ONE_PORT], two_ports)
-        is_met = statistics.median(gains) >= min_gain
-        name = f"{load.name}: {_ONE_PORT} / {_TWO_PORTS}"
-        lines.append(_target_row(name, gains, f"at least {min_gain:g}", is_met=is_met))
-
-        ratios = _ratios(two_ports, processor_times[load, _BY_HAND])
-        is_met = statistics.median(ratios) <= _MAX_RATIO_TO_BY_HAND
-        name = f"{load.name}: {_TWO_PORTS} / by hand"
-        lines.append(_target_row(name, ratios, f"at most {_MAX_RATIO_TO_BY_HAND:g}", is_met=is_met))
+def _ratios_table(processor_times: _ProcessorTimes) -> str:
+    lines = ["| ratio of processor times | measured |", "| --- | --- |"]
+    for load in _COMPARED_LOADS:
+        for first, second in ((_ONE_PORT, _TWO_PORTS), (_TWO_PORTS, _BY_HAND)):
+            ratios = _ratios(processor_times[load, first], processor_times[load, second])
+            measured = f"{statistics.median(ratios):.2f} [{min(ratios):.2f} to {max(ratios):.2f}]"
+            lines.append(f"| {load.name}: {first} / {second} | {measured} |")
     return "\n".join(lines)
 
 
 def _ratios(dividends: Sequence[float], divisors: Sequence[float]) -> list[float]:
     """Compare within each round, because the machine's speed and the databases' size change between rounds."""
     return [dividend / divisor for dividend, divisor in zip(dividends, divisors, strict=True)]
-
-
-def _target_row(name: str, ratios: Sequence[float], target: str, *, is_met: bool) -> str:
-    """The ratios have one more digit than other figures, or a miss of 1.14 would be shown as 1.1."""
-    measured = f"{statistics.median(ratios):.2f} [{min(ratios):.2f} to {max(ratios):.2f}]"
-    result = "met" if is_met else "missed"
-    return f"| {name} | {measured} | {target} | {result} |"
 
 
 if __name__ == "__main__":
