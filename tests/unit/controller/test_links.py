@@ -276,8 +276,8 @@ def test_a_corrupt_leader_that_stays_for_a_broken_link_is_reported_with_that_cau
     assert Reason.LINK_BROKEN.value in status(world)["plan"]["detail"]
 
 
-@pytest.mark.parametrize("is_broken", [True, False])
-def test_free_space_moves_the_leadership_only_if_no_link_is_broken(is_broken, monkeypatch):
+@pytest.mark.parametrize(("is_broken", "has_metrics"), [(True, True), (False, True), (False, False)])
+def test_free_space_moves_the_leadership_only_if_no_link_is_broken(is_broken, has_metrics, monkeypatch):
     world = formed()
     leader = world.leader()
     if is_broken:
@@ -285,6 +285,8 @@ def test_free_space_moves_the_leadership_only_if_no_link_is_broken(is_broken, mo
     statuses = observed(world).statuses
     followers = [f"{member.member_id:x}" for member in statuses if member.member_id != member.leader_id]
     monkeypatch.setattr("etcd_aws_cluster.repair.function.Keys", Mock())
+    monkeypatch.setattr(Repair, "_wait_until_idle", lambda _: None)
+    fail_metrics(world, monkeypatch, lambda: not has_metrics)
     monkeypatch.setattr(Repair, "_healthy_statuses", lambda _: statuses)
 
     Repair(world.etcd, [member.endpoint for member in statuses], math.inf).free_space(1, followers, force=True)
