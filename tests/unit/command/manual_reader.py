@@ -61,7 +61,7 @@ class FakeReader(Reader):
                 self._aws(service, operation, words)
             case ["etcd", *flags] if "--force-new-cluster" in flags:
                 self.local_etcd = self.volume
-            case ["etcdctl", "snapshot", "save", file, "--user", _]:
+            case ["etcdctl", "snapshot", "save", file, *_]:
                 self._store(file, self.local_etcd)
             case ["date", *_] | ["etcdutl", "snapshot", "status", *_] | ["etcdctl", "get", *_]:
                 pass  # these only show what is on the volume
