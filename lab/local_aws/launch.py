@@ -86,6 +86,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         failed_stacks,
         images,
         late_logs,
+        log_group_names,
         network_types,
         new_account,
         null_versions,
@@ -141,6 +142,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     ranges.install()
     null_versions.install()
     replication.install()
+    log_group_names.install()
     bucket_encryption.install()
     new_account.install()
     downloads.install()

@@ -109,6 +109,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.services.cloudformation.provisioners": (
         "_REPLACING_PROPERTIES",
         "_RESOURCE_HANDLERS",
+        "_physical_name",
         "_S3_BUCKET_CONFIGURATIONS",
         "_cw_metric_alarm_record",
         "_ec2_sg_permissions",

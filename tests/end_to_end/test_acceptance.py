@@ -138,7 +138,7 @@ def assert_nothing_is_left(lab):
     assert {gateway["State"] for gateway in lab.client("ec2").describe_nat_gateways()["NatGateways"]} <= {"deleted"}
     assert not [bucket for bucket in lab.client("s3").list_buckets()["Buckets"] if CLUSTER in bucket["Name"]]
     assert not lab.client("ssm").get_parameters_by_path(Path="/etcd-aws-cluster", Recursive=True)["Parameters"]
-    assert not lab.client("logs").describe_log_groups(logGroupNamePattern=f"cloudformation/{STACK}")["logGroups"]
+    assert not lab.client("logs").describe_log_groups(logGroupNamePrefix=STACK)["logGroups"]
     assert "No stack, instance or backup of this test is left" in saved("report.txt")
 
 
