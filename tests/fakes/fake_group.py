@@ -69,6 +69,10 @@ class FakeGroup(AutoScalingInstanceGroup):
         self.fail_next = self._failures.fail_next
         self.calls = self._failures.calls
 
+    def reset_age(self) -> None:
+        """Let the group have been created now, for a test that has moved the clock to its own date."""
+        self._group.created_at = self._clock.now()
+
     @property
     def desired(self) -> int:
         """The desired capacity. Setting it lowers a minimum that is in the way, as a scheduled action does."""

@@ -75,6 +75,7 @@ class MonitoredCluster(ExitStack):
         self._watched = watched
         self.world = World(desired=0, version=self.ETCD_VERSION)
         self.world.clock.advance(timedelta(seconds=began.timestamp() - self.now))
+        self.world.group.reset_age()
 
         # The members
         self.read_member = functools.partial(FakeEtcd.read, self.world.etcd)
