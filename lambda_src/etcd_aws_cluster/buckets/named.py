@@ -21,7 +21,7 @@ from ..core.errors import ClusterError, SnapshotError
 from .snapshots import SnapshotBucket, snapshots_in
 
 _MAX_SERIAL_READS = 10
-"""The report is usually on the newest manual snapshot. In a shared bucket, other clusters' may follow it."""
+"""``EARLIER_NAMES`` is usually on the newest manual snapshot. In a shared bucket, others may follow it."""
 
 
 class NamedSnapshots:
@@ -69,7 +69,7 @@ class NamedSnapshots:
         return [earlier for earlier in names if earlier.key not in keys]
 
     def _manual_snapshots_to_search(self) -> Sequence[Snapshot]:
-        """Return the snapshots that may have an earlier name: those since the last report that none is left."""
+        """Return the snapshots that may have an earlier name: those after the last one with ``EARLIER_NAMES``."""
         snapshots = self._backups.list_keys([MANUAL])
         for index, snapshot in enumerate(snapshots[:_MAX_SERIAL_READS]):
             if EARLIER_NAMES in self._backups.own_metadata(snapshot):
