@@ -49,7 +49,7 @@ def describe_earlier_backups(
     snapshot = f"its snapshot {name}, if it has one" if name else "its newest snapshot"
     selector = f" --at name={name}" if name else ""
 
-    lines = []
+    lines: list[str] = []
     for bucket in _read_buckets(session, _tagged_buckets(session, cluster) - {bucket_in_use}):
         lines += _describe(bucket, cluster)
         lines.append(f"To replace all data of {target} with {snapshot}:")
