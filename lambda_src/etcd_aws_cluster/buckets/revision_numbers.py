@@ -25,9 +25,17 @@ def since_empty_start(newest_first: Iterable[SnapshotInfo]) -> Iterator[Snapshot
         yield info
 
 
-def ambiguity(record: ClusterRecord | None, newest_first: Iterator[SnapshotInfo], oldest: SnapshotInfo) -> str | None:
-    """Return why the revisions of a cluster that started empty can have two meanings, and the remedy, or None."""
-    newest = next(newest_first)
+def ambiguity(
+    record: ClusterRecord | None, newest_first: Iterator[SnapshotInfo], oldest_first: Iterator[SnapshotInfo]
+) -> str | None:
+    """Return why the revisions of a cluster that started empty can have two meanings, and the remedy, or None.
+
+    Each snapshot costs a request, so the iterators are read only as far as necessary.
+    """
+    newest = next(newest_first, None)
+    if newest is None:
+        return None
+
     current_cluster = newest.cluster
     if record and record.cluster_id is not None:
         current_cluster = f"{record.cluster_id:x}"
@@ -40,7 +48,9 @@ def ambiguity(record: ClusterRecord | None, newest_first: Iterator[SnapshotInfo]
             )
 
     last_empty = next((info for info in chain([newest], newest_first) if has_started_empty(info.revision)), None)
-    if last_empty and last_empty.cluster not in {current_cluster, oldest.cluster}:
+    if last_empty is None or last_empty.cluster == current_cluster:
+        return None
+    if next(oldest_first, last_empty).cluster != last_empty.cluster:
         # No snapshot says which backup the current cluster has restored.
         return (
             "the cluster has started empty, and was then restored or started, with data from before or after that. "
