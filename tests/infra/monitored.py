@@ -8,6 +8,7 @@ from __future__ import annotations
 import functools
 import inspect
 import json
+import math
 import re
 from collections import defaultdict
 from collections.abc import Iterator
@@ -351,9 +352,11 @@ class _SnapshotsInMemory:
     """Stands in for ``SnapshotBucket``. It keeps the description of each snapshot, but no data."""
 
     owner = Owner("account/region/etcd")
+    deadline = math.inf
 
     def __init__(self, cluster: MonitoredCluster) -> None:
         self.copies = ()
+        self.labels = {}
         self._cluster = cluster
         self._newest: dict[str, SnapshotInfo] = {}
         self._all: list[SnapshotInfo] = []
@@ -377,6 +380,12 @@ class _SnapshotsInMemory:
 
     def newest(self, keys=(HOURLY, DAILY)):
         return {key: info for key, info in self._newest.items() if key in keys}
+
+    def list_keys(self, keys):
+        return [info.snapshot for info in self.own() if info.snapshot["key"] in keys]
+
+    def own_metadata(self, snapshot):
+        return next(info.metadata for info in self.own() if info.snapshot == snapshot)
 
     def own(self):
         return reversed(self._all)
