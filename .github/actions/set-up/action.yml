@@ -7,10 +7,10 @@ runs:
   steps:
     - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
       with:
-        # The lab runs the functions on the first. The last one is the default.
+        # Some labs run the functions on the first. The last one is the default.
         python-version: |
           3.14
-          3.11
+          3.15
     - name: Install packages
       shell: bash
       run: |

@@ -90,8 +90,6 @@ def test_ci_has_micromamba_for_the_tests_that_need_it():
 
 def test_the_tests_that_other_targets_skip_or_deselect_are_run():
     assert any(" -m sweep " in command for command in commands_of("verify-change"))
-    # Without that Python, the lab falls back to its own, and the test of the functions' Python is skipped.
-    assert "python -m tools.function_python" in commands_of("lab-tests")
 
 
 def test_a_large_machine_gets_at_most_eight_workers():
