@@ -129,7 +129,7 @@ class CdkDeployer:
         project = self._log.with_name("cdk-project")
         shutil.rmtree(project, ignore_errors=True)
         project.mkdir(parents=True)
-        if not is_runtime_deployable():
+        if not is_runtime_deployable() and context.get("etcd:function_runtime") != function_python.OLDER_RUNTIME:
             app = ["-m", "lab.newer_python", *app]
         config = self._cdk_json() | {"app": shlex.join([sys.executable, *app])}
         (project / "cdk.json").write_text(json.dumps(config), encoding="utf-8")

@@ -29,6 +29,7 @@ from lab.setup import agent_bundle, ministack_python
 from lab.site import LabState, reserve_network
 from lab.starter import AWS_LOG, Starter, can_mount
 from tools.etcd import etcd as fetched_etcd
+from tools.function_python import OLDER_RUNTIME
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -238,7 +239,11 @@ class Lab(FaultInjection):
         defaults = {}
         if "etcd:vpc_id" not in context:
             defaults["etcd:vpc_cidr"] = self.state.cidr
-        settings = {**defaults, **function_platform(), **with_lab_client(context)}
+        if self._sources != ROOT:
+            defaults["etcd:function_runtime"] = OLDER_RUNTIME
+        settings = {**function_platform(), **defaults, **with_lab_client(context)}
+        if settings["etcd:function_runtime"] == OLDER_RUNTIME:
+            ministack_python(older_runtime=True)
 
         Etcds(self.directory / ETCDS).fetch(settings)
         python_arguments = []

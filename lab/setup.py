@@ -39,9 +39,7 @@ _DAY_S: Final = 24 * 3600.0
 
 
 def function_runtime() -> str:
-    """Return the functions' runtime: the one that is deployed on AWS if ``make function-python`` has installed it."""
-    if function_python.LINK.exists():
-        return function_python.RUNTIME
+    """Return the Lambda runtime of the Python that runs the lab."""
     return f"python{sys.version_info.major}.{sys.version_info.minor}"
 
 
@@ -50,20 +48,24 @@ def is_runtime_deployable() -> bool:
     return function_runtime() in get_args(Settings.model_fields["function_runtime"].annotation)
 
 
-def ministack_python() -> Path:
+def ministack_python(*, older_runtime: bool = False) -> Path:
     """The Python of MiniStack's own environment, which is made on first use and whenever its pins change.
 
     MiniStack runs the functions with this Python too.
 
+    Args:
+        older_runtime: Return a second environment, for the functions that have the older runtime.
+
     Raises:
         LabError: the installation failed; the message has the end of its output.
     """
-    base = function_python.LINK.resolve() if function_python.LINK.exists() else Path(sys.executable)
-    folder = CACHE / f"ministack-{function_runtime()}"
+    runtime = function_python.OLDER_RUNTIME if older_runtime else function_runtime()
+    folder = CACHE / f"ministack-{runtime}"
     python = folder / "bin" / "python"
     stamp = folder / ".requirements"
     wanted = _REQUIREMENTS.read_text(encoding="utf-8")
     with one_at_a_time(CACHE / "ministack.lock"):
+        base = function_python.install() if older_runtime else Path(sys.executable)
         if not python.exists() or not stamp.exists() or stamp.read_text(encoding="utf-8") != wanted:
             uv = [sys.executable, "-m", "uv"]
             _run([*uv, "venv", "--clear", "--python", str(base), str(folder)], "making MiniStack's environment")

@@ -1,10 +1,7 @@
-"""Installs the Python on which the functions run in AWS: ``python -m tools.function_python``.
+"""Installs the Python of the older Lambda runtime, for the labs that deploy it or an earlier release.
 
-The lab then runs the functions on it, and otherwise on the Python that runs the lab. It is a link to a Python that this
-machine has, or else conda-forge's build. Nothing outside the project changes.
+It is a link to a Python that this machine has, or else conda-forge's build. Nothing outside the project changes.
 """
-
-from __future__ import annotations
 
 import shutil
 import subprocess
@@ -16,20 +13,21 @@ from etcd_aws_cdk.settings.model import Settings
 from tools import conda_forge
 
 RUNTIME: Final[str] = Settings.model_fields["function_runtime"].default
-_VERSION: Final = RUNTIME.removeprefix("python")
+OLDER_RUNTIME: Final = "python3.14"
+"""Every release accepts this runtime."""
+_VERSION: Final = OLDER_RUNTIME.removeprefix("python")
 _CACHE: Final = Path(__file__).parents[1] / ".cache"
-LINK: Final = _CACHE / "function-python" / RUNTIME
+LINK: Final = _CACHE / "function-python" / OLDER_RUNTIME
 
 
-def main() -> None:
-    """Create the link, unless it exists."""
-    if LINK.exists():
-        return
-
-    python = _find_on_machine() or _install_from_conda_forge()
-    LINK.parent.mkdir(parents=True, exist_ok=True)
-    LINK.unlink(missing_ok=True)  # its target may have been uninstalled
-    LINK.symlink_to(python)
+def install() -> Path:
+    """Create the link, unless it exists, and return its target."""
+    if not LINK.exists():
+        python = _find_on_machine() or _install_from_conda_forge()
+        LINK.parent.mkdir(parents=True, exist_ok=True)
+        LINK.unlink(missing_ok=True)  # its target may have been uninstalled
+        LINK.symlink_to(python)
+    return LINK.resolve()
 
 
 def _find_on_machine() -> Path | None:
@@ -40,12 +38,8 @@ def _find_on_machine() -> Path | None:
 
 def _install_from_conda_forge() -> Path:
     if not shutil.which("micromamba"):
-        sys.exit(f"The lab's tests need Python {_VERSION}. Run `uv python install {_VERSION}`, or install micromamba.")
+        sys.exit(f"This lab needs Python {_VERSION}. Run `uv python install {_VERSION}`, or install micromamba.")
 
-    prefix = _CACHE / f"conda-{RUNTIME}"
+    prefix = _CACHE / f"conda-{OLDER_RUNTIME}"
     conda_forge.install(prefix, f"python={_VERSION}")
-    return prefix / "bin" / RUNTIME
-
-
-if __name__ == "__main__":
-    main()
+    return prefix / "bin" / OLDER_RUNTIME

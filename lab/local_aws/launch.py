@@ -94,6 +94,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         principals,
         ranges,
         replication,
+        runtimes,
         schedules,
         secret_versions,
         shared_code,
@@ -154,6 +155,7 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     taken_names.install()
     late_logs.install()
     principals.install()
+    runtimes.install()
     shared_code.install()
     error_types.install()
     stack_updates.install()

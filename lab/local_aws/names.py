@@ -27,7 +27,13 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "pin_request_origin",
         "resolve_principal",
     ),
-    "ministack.core.lambda_runtime": ("_lock", "_workers", "execution_credentials", "zipfile"),
+    "ministack.core.lambda_runtime": (
+        "_detect_runtime_binary",
+        "_lock",
+        "_workers",
+        "execution_credentials",
+        "zipfile",
+    ),
     "ministack.core.responses": (
         "error_response_json",
         "get_account_id",

@@ -22,7 +22,6 @@ from lab.paths import ROOT
 from tests.images.arm64_runtime import Arm64Runtime, TaskFailedError
 from tests.support.pki import csr
 from tests.support.real_etcd import REQUEST_TIMEOUTS_S, RealEtcd, eventually, find_binary
-from tools import function_python
 from tools.debian import debian_root
 
 pytestmark = [
@@ -51,10 +50,8 @@ def assembly(tmp_path_factory):
     context = json.loads((ROOT / "cdk.json").read_bytes())["context"]
     context = {key: value for key, value in context.items() if not key.startswith("etcd:")}
 
-    # With the runtime's Python on the PATH, the bundles get bytecode that was compiled on this processor.
-    function_python.main()
-    path = os.pathsep.join([str(function_python.LINK.parent), os.environ["PATH"]])
-    env = {**os.environ, "PATH": path, "CDK_CONTEXT_JSON": json.dumps(context), "CDK_OUTDIR": str(folder)}
+    # The bundles get bytecode that was compiled on this processor.
+    env = {**os.environ, "CDK_CONTEXT_JSON": json.dumps(context), "CDK_OUTDIR": str(folder)}
     subprocess.run([sys.executable, "app.py"], cwd=ROOT, env=env, check=True)
     yield folder
     shutil.rmtree(folder)

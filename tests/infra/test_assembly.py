@@ -27,7 +27,7 @@ def test_the_same_settings_give_the_same_template(template: Template) -> None:
 
 SECRET = "arn:aws:secretsmanager:eu-west-1:111122223333:secret"
 CONTEXTS: dict[str, dict[str, Any]] = {
-    "http": {"etcd:alarm_email": "on-call@example.com", "etcd:function_runtime": "python3.11"},
+    "http": {"etcd:alarm_email": "on-call@example.com", "etcd:function_runtime": "python3.14"},
     "https": {
         **ENDPOINTS,
         **HTTPS,

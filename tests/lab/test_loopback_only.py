@@ -60,7 +60,7 @@ def test_a_function_has_the_guard_whatever_it_is_called(tmp_path):
         functions = lab.client("lambda")
         functions.create_function(
             FunctionName="anything",
-            Runtime="python3.11",
+            Runtime="python3.15",
             Handler="anything.handle",
             Role=f"arn:aws:iam::{ACCOUNT}:role/anything",
             Code={"ZipFile": archive.read_bytes()},

@@ -59,7 +59,7 @@ def function(**more: object) -> dict[str, Any]:
     """A function."""
     trust = {"Effect": "Allow", "Principal": {"Service": "lambda.amazonaws.com"}, "Action": "sts:AssumeRole"}
     role = {"AssumeRolePolicyDocument": {"Version": "2012-10-17", "Statement": [trust]}}
-    code = {"Code": {"ZipFile": "def f(a, b): ..."}, "Handler": "index.f", "Runtime": "python3.13"}
+    code = {"Code": {"ZipFile": "def f(a, b): ..."}, "Handler": "index.f", "Runtime": "python3.15"}
     return {
         "Role": {"Type": "AWS::IAM::Role", "Properties": role},
         "Function": {
@@ -235,7 +235,7 @@ def create_function(lab, source):
         Role=role["Arn"],
         Code={"ZipFile": code.getvalue()},
         Handler="index.f",
-        Runtime="python3.13",
+        Runtime="python3.15",
         Timeout=300,
     )
     functions.get_waiter("function_active_v2").wait(FunctionName=name)

@@ -152,7 +152,7 @@ def _report_missing_python_once(runtime: str) -> None:
 
 
 def _find_python(runtime: str) -> str | None:
-    """Return the path of an installed Python for a runtime such as ``python3.13``, or None. Nothing is downloaded."""
+    """Return the path of an installed Python for a runtime such as ``python3.14``, or None. Nothing is downloaded."""
     if runtime == f"python{sys.version_info.major}.{sys.version_info.minor}":
         return sys.executable
 
@@ -180,7 +180,6 @@ def _pip_options(settings: Settings) -> tuple[str, ...]:
         "--no-deps",
         "--implementation=cp",
         f"--python-version={settings.function_runtime.removeprefix('python')}",
-        # Lambda's Python 3.11 has glibc 2.26, on which newer wheels do not run.
         *(f"--platform={tag}_{processor}" for tag in ("manylinux_2_17", "manylinux2014")),
         "--only-binary=:all:",
     )
