@@ -3,7 +3,7 @@
 #   python -m bootstrap_agent.build build/agent-image/etcd-aws-agent.pyz
 #   docker build --file bootstrap_agent/Dockerfile --tag etcd-aws-agent build/agent-image
 # What it does and how to run it: docs/attach.md#the-agent-as-a-container-image.
-ARG BASE=python:3.13-slim-bookworm
+ARG BASE=python:3.15-slim-trixie
 FROM ${BASE}
 
 LABEL org.opencontainers.image.title="etcd-aws-agent" \
