@@ -27,7 +27,7 @@ class ShopFunction(lambda_.Function):
         *,
         vpc: ec2.IVpc,
         security_groups: Sequence[ec2.ISecurityGroup] | None = None,
-        runtime: str = "python3.14",
+        runtime: str = "python3.15",
         architecture: str = "arm64",
     ) -> None:
         processor = {"arm64": "aarch64", "x86_64": "x86_64"}[architecture]

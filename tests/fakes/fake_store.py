@@ -54,7 +54,7 @@ class Parameters(UserDict[str, str]):
         super().__delitem__(name)
 
     def clear(self) -> None:
-        """Delete all parameters with their versions. Since Python 3.15, UserDict would bypass ``__delitem__``."""
+        """Delete all parameters with their versions. UserDict would bypass ``__delitem__``."""
         for name in list(self):
             del self[name]
 

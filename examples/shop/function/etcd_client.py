@@ -11,7 +11,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn, Self, TypeVar
 from urllib.parse import urlsplit
 
 import boto3
@@ -243,7 +243,7 @@ class Lease:
         self._warn_unless_entered = is_lock
         threading.Thread(target=self._keep_alive, args=[ttl_s / 3], daemon=True).start()
 
-    def __enter__(self) -> "Lease":  # noqa: PYI034 - Python 3.10 has no Self
+    def __enter__(self) -> Self:
         if not self._entered.acquire(blocking=False) or self.is_lost():
             raise TimeoutError(f"The lease of {self._key} is used or lost. Each with statement needs a new one")
         return self

@@ -96,9 +96,7 @@ def _install_from(s3: S3Client, url: str, sha256: str, folder: Path) -> Path:
         if hashlib.sha256(archive.read_bytes()).hexdigest() != sha256:
             raise CannotRunError("etcd's archive has the wrong checksum")
         with tarfile.open(archive) as files:
-            # Lambda's Python has this filter. The lab may run on Debian 12, whose Python 3.11.2 does not.
-            files.extraction_filter = getattr(tarfile, "data_filter", None)
-            files.extractall(folder)  # noqa: S202 - filtered, and its checksum is right
+            files.extractall(folder, filter="data")
     except (OSError, *CALL_ERRORS) as error:
         raise CannotRunError(f"etcd's archive cannot be downloaded: {type(error).__name__}") from error
     return next(folder.glob("etcd-v*"))

@@ -81,7 +81,7 @@ def test_the_python_of_a_page_is_that_of_the_examples(name):
 
 
 def test_mypy_accepts_the_python_client_and_the_code_of_its_page(tmp_path):
-    options = ["--strict", "--ignore-missing-imports", "--no-site-packages", "--python-version=3.10"]
+    options = ["--strict", "--ignore-missing-imports", "--no-site-packages", "--python-version=3.14"]
     command = [sys.executable, "-m", "mypy", *options, EXAMPLES / "shop/function"]
 
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
