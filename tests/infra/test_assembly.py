@@ -5,6 +5,7 @@ Also tests infra/etcd_aws_cdk/support/nag.py and lambda_src/etcd_aws_cluster/dep
 
 import importlib
 import inspect
+from annotationlib import Format
 from pathlib import Path
 from typing import Any
 
@@ -70,7 +71,8 @@ def test_the_stack_has_a_function_for_each_handler(template_with_names: Template
 @pytest.mark.parametrize("handler", Handler)
 def test_each_handler_exists_and_accepts_event_and_context(handler: str) -> None:
     module, _, name = handler.rpartition(".")
-    assert len(inspect.signature(getattr(importlib.import_module(module), name)).parameters) == 2
+    function = getattr(importlib.import_module(module), name)
+    assert len(inspect.signature(function, annotation_format=Format.FORWARDREF).parameters) == 2
 
 
 def test_only_the_group_has_a_physical_name(
