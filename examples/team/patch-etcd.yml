@@ -31,10 +31,14 @@ jobs:
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
 
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with:
+          python-version: "3.15"
+
       # If requirements.txt names a private repository, give git its credentials first.
       - name: Install etcd-aws
         run: |
-          python3 -m venv .venv
+          python3.15 -m venv .venv
           .venv/bin/pip install -r requirements.txt
 
       - name: Pin the newest patch

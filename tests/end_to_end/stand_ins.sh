@@ -120,7 +120,6 @@ python() {
 # The agent. Clients run it with a signer; the lab's instances have run it without.
 python3() {
   case "$*" in
-    "-m venv "*) ;;
     *" --signer "*) as_role "$PYTHON" "$@" ;;
     *) "$PYTHON" "$1" --help >/dev/null ;;
   esac
@@ -139,6 +138,7 @@ terraform() { :; }
 curl() { :; }
 
 # test_package.py installs the package.
+python3.15() { :; }
 pip() { :; }
 .venv/bin/pip() { :; }
 npm() { :; }

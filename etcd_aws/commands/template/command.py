@@ -47,5 +47,5 @@ def template(session: Session, options: Namespace) -> None:
         raise CommandError(
             f"this command needs optional packages, and {error.name} is missing. Install them with this "
             "command, where ADDRESS is the URL of this project's repository: "
-            'pipx install --force "etcd-aws-cluster[template] @ git+ADDRESS"'
+            'pipx install --python python3.15 --force "etcd-aws-cluster[template] @ git+ADDRESS"'
         ) from error

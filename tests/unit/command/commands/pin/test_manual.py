@@ -18,7 +18,7 @@ from tests.unit.command.commands.pin.settings import NEW, NEWEST, OLD, pinned, w
 WORKFLOW = yaml.safe_load((ROOT / "examples/team/patch-etcd.yml").read_bytes())
 JOB = WORKFLOW["jobs"]["propose"]
 # tests/end_to_end/test_project_upgrade.py runs the installation, which needs a package index.
-_CHECKOUT, _INSTALL, PIN, PROPOSE = JOB["steps"]
+_CHECKOUT, _SET_UP_PYTHON, _INSTALL, PIN, PROPOSE = JOB["steps"]
 # A pull request is a file with its branch's name and its description. That name also serves as its number.
 GH = """gh() (
   [ -n "$GH_TOKEN" ] && cd ~/pull-requests || exit 4
