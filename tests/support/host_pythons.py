@@ -15,14 +15,14 @@ _VERSIONS = ("3.9", "3.10", "3.11", "3.12", "3.13", "3.14", "3.15")
 
 def host_pythons() -> list[str]:
     """Return the paths of the oldest and the newest installed version. If there is only one, return only its path."""
-    paths = [path for version in _VERSIONS if (path := _find_python(version))]
+    paths = [path for version in _VERSIONS if (path := find_python(version))]
     if len(paths) > 1:
         return [paths[0], paths[-1]]
     return paths or [sys.executable]
 
 
 @cache
-def _find_python(version: str) -> str | None:
+def find_python(version: str) -> str | None:
     """Return a working Python of this version, from pyenv or from PATH."""
     pyenv = os.environ.get("PYENV_ROOT") or Path("~/.pyenv").expanduser()
     # Path.glob fails if the folder belongs to another user.

@@ -19,12 +19,13 @@ def write_program(path, script):
 
 def write_python(path, version):
     """Write a program that only reports a version, because the machine may have no second Python."""
-    write_program(path, f"echo Python {version}")
+    refusal = 'case "$*" in *version_info*) exit 1;; esac' if version.startswith("3.11") else ""
+    write_program(path, f'{refusal}\ncase "$*" in *version_info*) ;; *) echo Python {version};; esac')
 
 
 @pytest.fixture
 def clone(tmp_path):
-    """A clone that was installed with Python 3.11, on a machine whose ``python3`` is 3.15."""
+    """A clone that was installed with Python 3.15, on a machine whose ``python3`` is 3.16."""
     clone = tmp_path / "my clone"
     (clone / "lambda_src").mkdir(parents=True)
     for name in (
@@ -38,9 +39,9 @@ def clone(tmp_path):
     ):
         shutil.copy(ROOT / name, clone / name)
 
-    write_python(clone / "bin/python3", "3.15.1")
-    for name in ("bin/python3.11", ".venv/bin/python", ".venv/bin/python3"):
-        write_python(clone / name, "3.11.9")
+    write_python(clone / "bin/python3", "3.16.0")
+    for name in ("bin/python3.15", ".venv/bin/python", ".venv/bin/python3"):
+        write_python(clone / name, "3.15.1")
     write_program(clone / "bin/pip", "echo installed outside the clone")
     (clone / ".venv/.installed").touch()
     return clone
@@ -61,7 +62,7 @@ def test_another_python_replaces_the_environment(clone):
     assert "python3 -m venv --clear .venv" in install(clone, "--dry-run", "PYTHON=python3").stdout
 
 
-@pytest.mark.parametrize("arguments", [[], ["PYTHON=python3.11"], ["PYTHON=.venv/bin/python"]])
+@pytest.mark.parametrize("arguments", [[], ["PYTHON=python3.15"], ["PYTHON=.venv/bin/python"]])
 def test_the_environment_stays_unless_another_python_is_named(clone, arguments):
     assert "is up to date" in install(clone, "--dry-run", *arguments).stdout
 
@@ -75,6 +76,31 @@ def test_the_environment_is_replaced_if_its_python_finds_no_packages(clone, argu
     (clone / "etcd_aws").mkdir()
 
     assert "python3 -m venv --clear .venv" in install(clone, "--dry-run", *arguments).stdout
+
+
+def test_an_environment_with_an_older_python_is_replaced(clone):
+    write_python(clone / ".venv/bin/python", "3.11.9")
+
+    assert "python3 -m venv --clear .venv" in install(clone, "--dry-run").stdout
+
+
+def test_if_python3_is_older_the_required_version_is_used(clone):
+    shutil.rmtree(clone / ".venv")
+    write_python(clone / "bin/python3", "3.11.9")
+
+    assert "python3.15 -m venv --clear .venv" in install(clone, "--dry-run").stdout
+
+
+def test_without_the_required_python_one_line_says_how_to_get_it_and_the_environment_stays(clone):
+    for name in ("bin/python3", ".venv/bin/python"):
+        write_python(clone / name, "3.11.9")
+    write_program(clone / "bin/python3.15", "exit 127")
+
+    result = install(clone)
+
+    message, _error_of_make = result.stderr.splitlines()
+    assert "uv python install 3.15" in message
+    assert (clone / ".venv/bin/python").exists()
 
 
 def test_the_environment_is_replaced_if_its_python_is_gone(clone):
@@ -94,7 +120,7 @@ def test_a_missing_python_is_reported_and_the_environment_stays(clone):
     result = install(clone, "PYTHON=python3.111")
 
     assert result.returncode != 0
-    assert "python3.111: command not found" in result.stderr
+    assert "python3.111 is missing or too old. Install Python 3.15" in result.stderr
     assert (clone / ".venv/.installed").exists()
 
 
