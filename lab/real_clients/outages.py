@@ -60,7 +60,7 @@ def table(outages: Mapping[str, Mapping[str, Outage]]) -> str:
     rows += [[client, *(str(by_client[client]) for by_client in outages.values())] for client in clients]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     rows.insert(1, ["-" * widths[0], *(":".rjust(width, "-") for width in widths[1:])])
-    aligned = ([name.ljust(widths[0]), *map(str.rjust, cells, widths[1:])] for name, *cells in rows)
+    aligned = ([name.ljust(widths[0]), *map(str.rjust, cells, widths[1:], strict=True)] for name, *cells in rows)
     return "\n".join(f"| {' | '.join(row)} |" for row in aligned)
 
 

@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 from typing import Any
-from unittest.mock import patch, sentinel
+from unittest.mock import patch
 
 from etcd_aws_cluster.core.errors import NO_USER, EtcdError
 from etcd_aws_cluster.core.facts.model import Member, MemberStatus
@@ -21,6 +21,8 @@ from tests.fakes.etcd_rules import NOT_FOR_LEARNERS
 from tests.fakes.fake_membership import READ_TIMEOUT_S, FakeEtcd, refusal
 
 _READ_TIMEOUT = timedelta(seconds=READ_TIMEOUT_S)
+
+_TLS = sentinel("_TLS")
 
 
 class FakeGateway:
@@ -73,7 +75,7 @@ class FakeGateway:
 
     def _root_certificate(self) -> Any:
         self.certificate_uses += 1
-        return sentinel.tls
+        return _TLS
 
     def _respond(self, endpoint: str, path: str, timeout_s: float, *, has_token: bool) -> dict[str, Any]:
         process, _ = self._etcd._reach(endpoint)
