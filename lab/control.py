@@ -81,6 +81,7 @@ class Control:
             with self._opener.open(request, timeout=wait_s + _ANSWER_S) as answer:
                 return json.load(answer)
         except urllib.error.HTTPError as error:
-            raise ControlError(f"{path}: {error.read().decode(errors='replace')}") from error
+            with error:
+                raise ControlError(f"{path}: {error.read().decode(errors='replace')}") from error
         except OSError as error:
             raise ControlError(f"the local AWS at {self._url} does not answer: {error}") from error

@@ -89,6 +89,7 @@ class KubeApiserver:
         try:
             written = self._request(f"/{name}", "PUT", config_map)
         except urllib.error.HTTPError as error:
+            error.close()
             if error.code != HTTPStatus.NOT_FOUND:
                 raise
             written = self._request("", "POST", config_map)
