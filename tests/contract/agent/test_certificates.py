@@ -26,6 +26,7 @@ from tests.fakes.fake_signer_aws import RECORD, SIGNER, PkiAws
 from tests.support.agent_authority import Authority, key_pem, new_key
 from tests.support.agent_host import AgentHost
 from tests.support.agent_records import a_record, an_entry
+from tests.support.http_json import fetch_json
 from tests.support.real_etcd import V3, eventually, find_binary, free_address
 
 _T = TypeVar("_T")
@@ -83,9 +84,7 @@ class Member:
     ) -> dict[str, Any]:
         url = f"{scheme}://{at or self.address}:{self.port}{path}"
         context = self.context(with_certificate=with_certificate) if scheme == "https" else None
-        request = urllib.request.Request(url, json.dumps(body).encode())  # noqa: S310 - our own host's
-        with urllib.request.urlopen(request, timeout=TIMEOUT_S, context=context) as answer:  # noqa: S310 - as above
-            return dict(json.load(answer))
+        return dict(fetch_json(url, body, timeout_s=TIMEOUT_S, context=context))
 
     def put(self, *, scheme: str = "https") -> dict[str, Any]:
         return self.ask("/v3/kv/put", {"key": "YQ==", "value": "Yg=="}, scheme=scheme)

@@ -6,7 +6,6 @@ import json
 import subprocess
 import time
 import urllib.error
-import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,6 +18,7 @@ from tests.contract.environment_file import read_environment_file
 from tests.fakes.fake_host_aws import FakeAws, FakeAwsServer, parameter
 from tests.support.agent_host import AgentHost
 from tests.support.agent_records import INITIAL_CLUSTER_TOKEN, a_record, an_entry
+from tests.support.http_json import fetch_json
 from tests.support.real_etcd import find_binary
 
 ADDRESS = "127.77.0.4"
@@ -111,8 +111,7 @@ def ask(host: AgentHost, path: str, body: dict[str, Any]) -> dict[str, Any]:
     until = time.monotonic() + READY_WITHIN_S
     while True:
         try:
-            with urllib.request.urlopen(url, data=json.dumps(body).encode(), timeout=30) as answer:
-                return dict(json.load(answer))
+            return dict(fetch_json(url, body, timeout_s=30))
         except (urllib.error.URLError, ConnectionError, TimeoutError):
             if time.monotonic() > until:
                 raise
