@@ -11,7 +11,6 @@ from etcd_aws.times.wall_times import split_time
     "typed", ["yesterday 24:00", "2026-12-16T24:00:00Z", "2026-12-16 24:00:00.000", "20261216T24Z", "20261216T2400Z"]
 )
 def test_the_end_of_a_day_is_not_read_as_its_beginning(typed):
-    """Python 3.11 refuses hour 24 too, so only the message shows that the check has run."""
     with pytest.raises(ValueError, match="23:59"):
         split_time(typed).read(date(2026, 12, 17))
 
