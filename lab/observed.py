@@ -10,6 +10,9 @@ from functools import cache, cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+lazy import boto3
+lazy from botocore.config import Config
+
 from etcd_aws_cluster.api.clients import user_secret_name
 from etcd_aws_cluster.api.names import signer_name, stack_name
 from lab.client_tls import CLIENT, ROLE, ClientTls
@@ -36,8 +39,6 @@ _SESSION_LOCK: Final = threading.Lock()  # a boto3 session is not thread-safe
 @cache
 def _session() -> Any:  # noqa: ANN401  # it makes clients by name
     """Return one boto3 session for all clients, because each session loads the API models again."""
-    import boto3  # noqa: PLC0415  # slow, and not every command needs it
-
     return boto3.session.Session()
 
 
@@ -82,7 +83,6 @@ class Observed:
         return self._clients[service, tries]
 
     def _new_client(self, service: str, role_arn: str, tries: int) -> Any:  # noqa: ANN401
-        from botocore.config import Config  # noqa: PLC0415  # slow, and not every command needs it
 
         environment = aws_environment(self.state.aws_endpoint)
         keys = {

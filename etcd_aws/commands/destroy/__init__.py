@@ -6,6 +6,7 @@ from boto3.session import Session
 
 from ... import subcommand
 from ...subcommand import CLUSTER, FORCE, YES, option
+lazy from .command import DestroyCommand
 
 
 @subcommand.command(
@@ -18,9 +19,6 @@ from ...subcommand import CLUSTER, FORCE, YES, option
     aliases=["delete"],
 )
 def destroy(session: Session, options: Namespace) -> None:
-    # Importing the record's reader would slow down the start of every other command.
-    from .command import DestroyCommand  # noqa: PLC0415
-
     DestroyCommand(
         session, options.cluster, stack=options.stack, ask=not options.yes, force=options.force, clock=options.clock
     ).run()

@@ -6,6 +6,8 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+lazy import yaml
+
 from etcd_aws_cluster.api.names import GROUP_LOGICAL_ID, status_name
 
 if TYPE_CHECKING:
@@ -64,8 +66,6 @@ class StackContents(NamedTuple):
     def _declared_resources(self) -> Mapping[str, Any]:
         template: Any = self.template
         if isinstance(template, str):
-            import yaml  # noqa: PLC0415 - so that commands start sooner
-
             template = yaml.load(template, yaml.BaseLoader)  # noqa: S506 - it builds only strings, and ignores !Ref
         resources: Mapping[str, Any] = template.get("Resources", {})
         return resources

@@ -9,8 +9,10 @@ from typing import Any, NamedTuple
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 from etcd_aws_cdk.settings.known_releases import is_exact, is_version, plain_version
 from etcd_aws_cluster.core.facts.releases import minor_of
+lazy from etcd_aws_cdk.settings.model import SettingsError
 
 from .questions import RELEASE_SETTINGS, validate
+lazy from ...settings_file import clusters_as_typed, read_context
 
 
 class PreviousSettings(NamedTuple):
@@ -50,11 +52,6 @@ def _settings_of(path: Path, cluster_name: str) -> dict[str, Any] | None:
 
     They are not validated, because a mistake in another setting must not lose a pin.
     """
-    # Importing the settings would slow down all commands.
-    from etcd_aws_cdk.settings.model import SettingsError  # noqa: PLC0415
-
-    from ...settings_file import clusters_as_typed, read_context  # noqa: PLC0415
-
     try:
         clusters = clusters_as_typed(read_context(path), path, cluster_name)
     except SettingsError:

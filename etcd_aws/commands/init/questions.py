@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+lazy from etcd_aws_cdk.settings.model import SettingsError
+lazy from etcd_aws_cdk.settings.rules import read_settings
+
 from ...console import ask, say
 from ...errors import CommandError
 
@@ -55,10 +58,6 @@ def validate(settings: Mapping[str, Any]) -> Settings:
     Raises:
         CommandError: The settings are invalid.
     """
-    # Importing the settings would slow down all commands.
-    from etcd_aws_cdk.settings.model import SettingsError  # noqa: PLC0415
-    from etcd_aws_cdk.settings.rules import read_settings  # noqa: PLC0415
-
     try:
         return read_settings(with_prefix(settings))
     except SettingsError as error:

@@ -9,6 +9,7 @@ from ...console import say
 from ...errors import CommandError
 from .account_limits import Advice
 from .questions import ANSWERS, ask_for_settings, ask_yes, validate
+lazy from ...cost import NAT_GATEWAY_PER_MONTH
 
 _WINDOW = "Sun 03:00"
 _WINDOW_REASON = (
@@ -80,8 +81,6 @@ def _recommended_gateways(settings: Mapping[str, Any], advice: Advice) -> int | 
 
 
 def _gateway_reason(gateways: int) -> str:
-    from ...cost import NAT_GATEWAY_PER_MONTH  # noqa: PLC0415 - it imports the settings
-
     extra_price = (gateways - 1) * NAT_GATEWAY_PER_MONTH
     return (
         "If the zone of the only NAT gateway fails, no member can be replaced, and backups may stop. "

@@ -9,6 +9,7 @@ from pathlib import Path
 from boto3.session import Session
 
 from ...subcommand import CLUSTER, command, option
+lazy from .steps import pin_release
 
 
 @command(
@@ -31,7 +32,5 @@ from ...subcommand import CLUSTER, command, option
     needs_region=False,
 )
 def pin(_session: Session, options: Namespace) -> None:
-    from .steps import pin_release  # noqa: PLC0415 - importing the settings would slow down all commands
-
     now = datetime.fromtimestamp(options.clock.now(), UTC)
     pin_release(options.cluster.strip(), options.release, settings_path=options.settings, now=now)
