@@ -6,7 +6,7 @@ import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import boto3.session
 from botocore.exceptions import ClientError
@@ -47,8 +47,6 @@ _MISSING_LIFECYCLE_ACTION = {
     "LifecycleHookName": LAUNCH_HOOK,
     "InstanceId": _MISSING_INSTANCE,
 }
-
-_Result = TypeVar("_Result")
 
 
 class ExpectedError(NamedTuple):
@@ -450,7 +448,7 @@ class AccountProbes:
             logs.delete_log_group(logGroupName=log_group["logGroupName"])
 
 
-def _wait_for(read: Callable[[], _Result | None], description: str) -> _Result:
+def _wait_for[Result](read: Callable[[], Result | None], description: str) -> Result:
     """Call a function until its result is true, and return that result."""
     deadline = time.monotonic() + _TIMEOUT_S
     while not (result := read()):

@@ -8,7 +8,7 @@ import threading
 import time
 from functools import cache, cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 lazy import boto3
 lazy from botocore.config import Config
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 _REPORT: Final = re.compile(r"REPORT RequestId: (\S+)\tDuration: ([\d.]+) ms")
-_T = TypeVar("_T")
 _POLL_S: Final = (0.05, 0.5)  # the shortest and the longest pause; a poll costs about 20 ms of processor time
 _POLL_PART: Final = 20  # a pause is a twentieth of the time waited so far
 _SESSION_LOCK: Final = threading.Lock()  # a boto3 session is not thread-safe
@@ -280,7 +279,7 @@ class Observed:
 
         self.wait_for(is_idle, timeout_s, "the controller's queue to be empty")
 
-    def wait_for(self, predicate: Callable[[], _T], timeout_s: float, description: str) -> _T:
+    def wait_for[T](self, predicate: Callable[[], T], timeout_s: float, description: str) -> T:
         """Wait until the predicate is true, and return what it returned.
 
         Raises:

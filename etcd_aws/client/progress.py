@@ -8,7 +8,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from typing import TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -32,8 +31,6 @@ _EXPLAIN_INTERVAL_S = 20
 _TIMEOUT_S = 45 * 60
 """The controller abandons a restore after 30 minutes, and instances need some minutes to launch before that."""
 _CONFIRM_INTERVAL_S = 2
-
-T = TypeVar("T")
 
 
 class Progress:
@@ -83,7 +80,7 @@ class Progress:
 
         self._say(f"{label}: {until}")
 
-    def observe(self, poll: Callable[[], T]) -> T:
+    def observe[T](self, poll: Callable[[], T]) -> T:
         """Return the result of one poll, despite transient errors and late reads.
 
         Raises:

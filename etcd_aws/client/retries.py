@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from botocore import exceptions
 from botocore.exceptions import BotoCoreError, ClientError
@@ -39,8 +39,6 @@ _REREAD_INTERVAL_S = 1
 _THROTTLED = frozenset({"Throttling", "ThrottlingException"})
 _BUSY = frozenset({"TooManyUpdates", "ScalingActivityInProgress"})
 
-T = TypeVar("T")
-
 
 def is_transient(error: Exception) -> bool:
     """Whether a call may succeed if it is repeated. Missing credentials and denied permissions are not transient."""
@@ -53,7 +51,7 @@ def is_transient(error: Exception) -> bool:
     return isinstance(error, exceptions.ConnectionError | exceptions.HTTPClientError | exceptions.IncompleteReadError)
 
 
-def retry(
+def retry[T](
     call: Callable[[], T],
     clock: Clock,
     *,
@@ -81,7 +79,7 @@ def retry(
         delay_s = min(2 * delay_s, _MAX_DELAY_S)
 
 
-def retry_until_confirmed(change: Callable[[], T], clock: Clock, cluster: str) -> T:
+def retry_until_confirmed[T](change: Callable[[], T], clock: Clock, cluster: str) -> T:
     """Repeat a change until AWS confirms it. The change must be idempotent, since a failed call may have had effect.
 
     Raises:
@@ -112,7 +110,7 @@ def write_parameter(ssm: SSMClient, cluster: str, parameter: Parameter, value: s
     return retry_until_confirmed(lambda: overwrite(ssm, parameter.of(cluster), value), clock, cluster)
 
 
-def reread(read: Callable[[], T], clock: Clock, *, may_be_late: Callable[[T], bool], for_s: float) -> T:
+def reread[T](read: Callable[[], T], clock: Clock, *, may_be_late: Callable[[T], bool], for_s: float) -> T:
     """Read a value again while it may be a late read of the previous value. After ``for_s``, accept it."""
     deadline = clock.monotonic() + for_s
     value = read()

@@ -11,7 +11,7 @@ import sys
 import threading
 import time
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 ERRORS: Final = (LabError, ControlError, ClientError, BotoCoreError, OSError)
 OPERATED: Final = NEW_CLUSTER | {Kind.SCALED, Kind.STANDBY, Kind.PROTECTED, Kind.PAUSED, Kind.CORRUPTED}
-_T = TypeVar("_T")
 _POLL_S: Final = 0.2
 _RETRY_S: Final = 1.0
 _RUNS_TO_COMPARE: Final = 3  # two runs of the controller must see the same compaction, and the next one records it
@@ -379,7 +378,7 @@ class Operator:
         if process.returncode:
             raise LabError(said)
 
-    def _repeat(self, what: str, step: Callable[[], _T]) -> _T:
+    def _repeat[T](self, what: str, step: Callable[[], T]) -> T:
         deadline = self._deadline()
         while True:
             try:

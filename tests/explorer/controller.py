@@ -2,12 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TypeVar
-
 from tests.explorer.choices import Choice
 from tests.explorer.state import NO_CALL, NO_CONTROL, NO_NOTE, WRITE, Control, Note, State
-
-T = TypeVar("T")
 
 
 def decide(state: State, control: int, choice: Choice, *, is_stale: int = 0) -> State:
@@ -53,6 +49,6 @@ def called(state: State, control: int) -> State:
     return state._replace(nodes=nodes, controls=with_at(state.controls, control, left))
 
 
-def with_at(values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
+def with_at[T](values: tuple[T, ...], index: int, value: T) -> tuple[T, ...]:
     """Return the tuple with one value replaced."""
     return (*values[:index], value, *values[index + 1 :])

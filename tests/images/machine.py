@@ -13,11 +13,9 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from lab.paths import ROOT
 
-_T = TypeVar("_T")
 ROOTFS = ROOT / ".cache" / "rootfs"
 WAIT_S = 120.0
 _HERE = Path(__file__).parent
@@ -48,7 +46,7 @@ def missing_requirement() -> str | None:
     return None
 
 
-def eventually(condition: Callable[[], _T], what: str, explain: Callable[[], str] = str) -> _T:
+def eventually[T](condition: Callable[[], T], what: str, explain: Callable[[], str] = str) -> T:
     """Call ``condition`` until its result is true, and return that result.
 
     Raises:
@@ -115,9 +113,9 @@ class Machine:
         assert self._network_holder is not None
         return f"/proc/{self._network_holder.pid}/ns/net"
 
-    def in_its_network(self, function: Callable[[], _T]) -> _T:
+    def in_its_network[T](self, function: Callable[[], T]) -> T:
         """Call a function inside the machine's network namespace, and return its result."""
-        results: list[_T] = []
+        results: list[T] = []
 
         def enter_and_call() -> None:
             with Path(self.network).open("rb") as namespace:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
-from typing import IO, TypeVar
+from typing import IO
 
 import pytest
 
@@ -24,8 +24,6 @@ from lab.client_tls import ClientTls
 from lab.kv import Header, Kv
 from lab.processes import is_free
 from tools.etcd import NotAtHandError, etcd
-
-_T = TypeVar("_T")
 
 CLIENT_PORT = 2379
 PEER_PORT = 2380
@@ -56,7 +54,7 @@ def _fetch(minor: str) -> Path | NotAtHandError:
         return error
 
 
-def eventually(probe: Callable[[], _T]) -> _T:
+def eventually[T](probe: Callable[[], T]) -> T:
     """Call a function until its result is true, and return that result.
 
     Raises:

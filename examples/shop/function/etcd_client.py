@@ -11,7 +11,7 @@ import time
 import uuid
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, NoReturn, Self, TypeVar
+from typing import Any, NoReturn, Self
 from urllib.parse import urlsplit
 
 import boto3
@@ -19,8 +19,6 @@ import grpc
 import pyetcd
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
-
-Result = TypeVar("Result")
 
 _ERRORS = (pyetcd.Etcd3Exception, grpc.RpcError, BotoCoreError, ClientError, ConnectionError)
 # A lease has expired, or a revision is compacted. Another attempt would not help.
@@ -100,7 +98,7 @@ class Etcd:
         self._secrets = boto3.Session().client("secretsmanager", config=config)
         self._per_thread = threading.local()
 
-    def run(self, operation: Callable[[Client], Result], retry_for_s: float = 60) -> Result:
+    def run[Result](self, operation: Callable[[Client], Result], retry_for_s: float = 60) -> Result:
         """Call ``operation``, and repeat it after errors. A put or a delete outside a transaction may run twice.
 
         Raise UnknownOutcomeError instead of repeating an operation in which a transaction may have written.
@@ -149,7 +147,7 @@ class Etcd:
             self._per_thread.client.close()
             del self._per_thread.client
 
-    def _attempt(self, operation: Callable[[Client], Result]) -> Result:
+    def _attempt[Result](self, operation: Callable[[Client], Result]) -> Result:
         if not hasattr(self._per_thread, "client"):
             self._per_thread.client = self._connect()
 

@@ -5,19 +5,18 @@ from __future__ import annotations
 import copy
 import time
 from collections import deque
-from typing import Final, Generic, TypeVar
+from typing import Final
 
-_T = TypeVar("_T")
 _KEPT_S: Final = 60.0
 
 
-class Timeline(Generic[_T]):
+class Timeline[T]:
     """The values of the last minute. Times are monotonic. Not thread-safe: callers need a lock."""
 
-    def __init__(self, first: _T) -> None:
+    def __init__(self, first: T) -> None:
         self._changes = deque([(time.monotonic(), copy.deepcopy(first))])
 
-    def note(self, value: _T) -> None:
+    def note(self, value: T) -> None:
         """Record the present value."""
         now = time.monotonic()
         if value != self._changes[-1][1]:
@@ -25,7 +24,7 @@ class Timeline(Generic[_T]):
         while len(self._changes) > 1 and self._changes[1][0] < now - _KEPT_S:
             self._changes.popleft()
 
-    def at(self, moment: float) -> _T:
+    def at(self, moment: float) -> T:
         """Return the value at a moment, or the oldest value if the moment is before it."""
         for changed_at, value in reversed(self._changes):
             if changed_at <= moment:

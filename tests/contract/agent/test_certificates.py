@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from cryptography.x509.oid import ExtendedKeyUsageOID
@@ -28,8 +28,6 @@ from tests.support.agent_host import AgentHost
 from tests.support.agent_records import a_record, an_entry
 from tests.support.http_json import fetch_json
 from tests.support.real_etcd import V3, eventually, find_binary, free_address
-
-_T = TypeVar("_T")
 
 pytestmark = pytest.mark.real_etcd
 
@@ -153,10 +151,10 @@ def hosts(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[CertifiedH
     hosts.close()
 
 
-def answered(ask: Callable[[], _T]) -> _T:
+def answered[T](ask: Callable[[], T]) -> T:
     """Return the first answer; etcd needs a moment to start."""
 
-    def attempt() -> _T | None:
+    def attempt() -> T | None:
         try:
             return ask()
         except UNANSWERED:
