@@ -1,7 +1,5 @@
 """Questions that only a real account can answer, each with a small group or function (``--first``)."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

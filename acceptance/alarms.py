@@ -1,7 +1,5 @@
 """Reads the cluster's CloudWatch alarms."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any, Literal

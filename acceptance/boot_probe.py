@@ -1,7 +1,5 @@
 """Boots one member with the real user data, in the smallest cluster that a new account allows (``--first``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import boto3.session

@@ -1,7 +1,5 @@
 """Reads a backup bucket's lifecycle rules and final snapshots, and empties one whose policy denies their deletion."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from botocore.exceptions import ClientError

@@ -1,7 +1,5 @@
 """Uses etcd as an application does, through the client function that ``app.py`` deploys in the cluster's VPC."""
 
-from __future__ import annotations
-
 import json
 import time
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """Deletes a cluster completely, including the backups, parameters and logs that its stack retains."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from typing import Any

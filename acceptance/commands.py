@@ -1,7 +1,5 @@
 """Runs a command, prints its output, and puts its last lines into the error if it fails."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

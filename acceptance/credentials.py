@@ -1,7 +1,5 @@
 """Checks before a run whether the credentials work unattended, and last long enough."""
 
-from __future__ import annotations
-
 import os
 import time
 

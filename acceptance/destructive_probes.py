@@ -1,7 +1,5 @@
 """Questions of ``--first`` that lose their group if AWS's answer is no. So each has a stack of its own."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """Collects the evidence for one step into a file, within a time limit."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Reads what AWS and the cluster know about a failure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Invokes the deployed function of ``examples/shop``."""
 
-from __future__ import annotations
-
 import json
 
 import boto3.session

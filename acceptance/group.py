@@ -1,7 +1,5 @@
 """Reads a cluster's Auto Scaling group and its instances."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides what a signal interrupts: any signal ends a step, but only Ctrl-C ends a clean-up."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager

@@ -1,7 +1,5 @@
 """Takes a member's log line out of the two forms in which it reaches CloudWatch Logs (docs/monitoring.md)."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import datetime
@@ -20,6 +18,6 @@ def unwrap(at_s: float, message: str) -> tuple[float, str]:
         line = json.loads(message)["body"]["MESSAGE"]
         if not isinstance(line, str):  # the journal exports a line with unprintable characters as a list of bytes
             line = bytes(line).decode(errors="replace")
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return at_s, message
     return at_s, line

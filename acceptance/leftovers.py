@@ -1,7 +1,5 @@
 """Finds what a run has created and not yet deleted, for the end of the report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

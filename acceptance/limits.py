@@ -1,7 +1,5 @@
 """Checks the account's limits before a run creates anything."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache, partial
@@ -49,7 +47,7 @@ def zones_offering(ec2: Any, *instance_types: str) -> list[str]:  # noqa: ANN401
     try:
         offerings = [offered_zones(ec2, instance_type) for instance_type in instance_types]
         return sorted(set(available_zones(ec2)).intersection(*offerings))
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return []
 
 
@@ -87,7 +85,7 @@ class _Limits:
             response = self._client("service-quotas").get_service_quota(ServiceCode="vpc", QuotaCode=_VPC_QUOTA_CODE)
             account = self._client("sts").get_caller_identity()["Account"]
             vpcs = self._client("ec2").describe_vpcs()["Vpcs"]
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             yield Finding("The quota of VPCs could not be checked", Severity.WARNING)
             return
 
@@ -129,5 +127,5 @@ class _Limits:
             return self._settings.zones.split(",")
         try:
             return available_zones(self._client("ec2"))
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return []

@@ -1,7 +1,5 @@
 """Checks that the real CloudWatch agent applies the hosts' filter to the journal. No real secret is planted."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Reads the logs of the run's functions and members, and shortens each to its errors and its last entries."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

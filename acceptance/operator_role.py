@@ -1,7 +1,5 @@
 """Acts as the operator, whose role has only the permissions that the manual lists."""
 
-from __future__ import annotations
-
 import os
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Copies everything that is printed into the log, and keeps printing from failing when nobody reads it."""
 
-from __future__ import annotations
-
 import io
 import os
 import signal

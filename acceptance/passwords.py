@@ -1,7 +1,5 @@
 """Edits the secret of the functions' etcd user, as docs/users.md describes."""
 
-from __future__ import annotations
-
 import json
 import secrets
 

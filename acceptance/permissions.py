@@ -1,7 +1,5 @@
 """Checks of IAM permissions, including two that the lab does not model: encrypted logs, and Session Manager."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

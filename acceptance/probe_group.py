@@ -1,7 +1,5 @@
 """Operates the account probes' Auto Scaling group, which has lifecycle hooks but no controller."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 

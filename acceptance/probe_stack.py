@@ -1,7 +1,5 @@
 """Deploys the probes' stack, and completes its group's hooks meanwhile."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The report of a run, which is saved whenever it changes."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import time
@@ -75,7 +73,7 @@ def _commit() -> str:
         description = subprocess.check_output(
             ["git", "describe", "--always", "--dirty", "--long", "--abbrev=10"], cwd=ROOT, stderr=subprocess.DEVNULL
         )
-    except (OSError, subprocess.CalledProcessError):  # as in a ZIP download
+    except OSError, subprocess.CalledProcessError:  # as in a ZIP download
         return "unknown"
     return description.decode().strip()
 

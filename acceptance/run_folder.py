@@ -1,7 +1,5 @@
 """The saved files of one run."""
 
-from __future__ import annotations
-
 import tempfile
 import time
 from contextlib import suppress

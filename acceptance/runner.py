@@ -1,7 +1,5 @@
 """Runs steps so that the saved files explain every ending."""
 
-from __future__ import annotations
-
 import time
 import traceback
 from collections.abc import Iterator, Sequence

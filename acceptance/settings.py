@@ -1,7 +1,5 @@
 """The settings with which the acceptance test deploys its clusters, as CDK context."""
 
-from __future__ import annotations
-
 from acceptance.names import CLIENT_ROLE, CLIENT_USER, CLUSTER, EXAMPLE_USER, OPERATOR_ROLE
 from etcd_aws_cdk.settings.etcd_versions import RECOMMENDED
 

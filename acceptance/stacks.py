@@ -1,7 +1,5 @@
 """Reads CloudFormation stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

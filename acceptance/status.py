@@ -1,7 +1,5 @@
 """Runs ``etcd-aws status``, and interprets its JSON output."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

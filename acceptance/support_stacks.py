@@ -1,7 +1,5 @@
 """What the cluster needs outside its stack: IAM roles, a KMS key, a topic, and a copy of the backups."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

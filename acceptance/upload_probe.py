@@ -1,7 +1,5 @@
 """Tries the shipped uploads as a role that is denied uploads without an encryption header."""
 
-from __future__ import annotations
-
 import io
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Waits for a limited time: until AWS or the cluster reaches a state, or until calls return."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Starts a maintenance window now, through EventBridge Scheduler."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The folders in which the acceptance test runs cdk, etcd-aws and the AWS CLI."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Compares the deployed stack in a lab with etcd run by hand (docs/contributing/benchmarks.md)."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import platform

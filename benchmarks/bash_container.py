@@ -4,8 +4,6 @@ The script must reach nothing but the lab. So only one known version is accepted
 address of the metadata service and the path of the output file are replaced.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os

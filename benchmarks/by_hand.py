@@ -1,7 +1,5 @@
 """etcd without this project: three processes and a script that calls etcd's API."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Certificates and a password for a cluster that is run by hand, like those that the stack gives its cluster."""
 
-from __future__ import annotations
-
 import secrets
 import ssl
 import time

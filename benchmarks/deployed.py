@@ -1,7 +1,5 @@
 """Measures the deployed stack in a lab."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

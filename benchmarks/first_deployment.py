@@ -3,8 +3,6 @@
 ``python -m benchmarks.first_deployment [REASON ...]``. Three of the reasons wait for three minutes each.
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import json

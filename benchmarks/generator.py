@@ -1,7 +1,5 @@
 """Runs etcd's load generator, ``tools/benchmark`` in etcd's repository, and reads its report."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Sequence

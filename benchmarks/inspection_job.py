@@ -1,7 +1,5 @@
 """Runs the restore test of one snapshot file for ``benchmarks.inspection``, in a process of its own."""
 
-from __future__ import annotations
-
 import json
 import math
 import os

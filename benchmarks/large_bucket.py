@@ -3,8 +3,6 @@
 The functions' own code and boto3 parse responses that are generated in this process, so no request is sent.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping

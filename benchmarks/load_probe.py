@@ -3,8 +3,6 @@
 It runs in a process of its own. In the jobs' process, a write would also wait for Python's interpreter lock.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import re
 import time

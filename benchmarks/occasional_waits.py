@@ -1,7 +1,5 @@
 """How long the occasional commands take beside their floors (docs/contributing/benchmarks.md#occasional-commands)."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """How long the repair of a corrupt leader blocks writes (docs/contributing/benchmarks.md)."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 import time

@@ -1,7 +1,5 @@
 """Collects measurements and prints them as a Markdown table."""
 
-from __future__ import annotations
-
 import math
 import statistics
 import sys

@@ -1,7 +1,5 @@
 """How long ``restore-keys --prune`` takes to roll back renamed keys, beside a plain loop of transactions."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import tempfile

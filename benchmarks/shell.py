@@ -1,7 +1,5 @@
 """Runs programs as a user would, and measures what they take."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

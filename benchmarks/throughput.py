@@ -1,7 +1,5 @@
 """What small requests cost, with and without a separate HTTP port (docs/contributing/benchmarks.md#throughput)."""
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

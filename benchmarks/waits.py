@@ -1,7 +1,5 @@
 """How long a person waits for CDK and for each command (docs/contributing/benchmarks.md#what-a-person-waits-for)."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

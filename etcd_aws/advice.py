@@ -4,8 +4,6 @@ Without them, a pasted command could reach a cluster of the same name in another
 the finished text, because much advice comes from deployed functions, which know nothing of the operator's shell.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection

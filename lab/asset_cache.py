@@ -1,7 +1,5 @@
 """Shares CDK's assets between labs, because bundling and zipping take longer than the rest of a synthesis."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import threading

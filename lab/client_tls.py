@@ -1,7 +1,5 @@
 """The certificate of the lab's own client, issued by the command that users run (docs/tls.md)."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

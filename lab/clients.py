@@ -8,8 +8,6 @@ tries as are a quorum, as that client does with reads.
 - https://github.com/etcd-io/etcd/blob/v3.5.1/client/v3/client.go (Sync: started voters; roundRobinQuorumBackoff)
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

@@ -1,7 +1,5 @@
 """The wall clock of the controller's function and the hosts' agents: this machine's clock plus an offset."""
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import os

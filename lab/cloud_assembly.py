@@ -4,8 +4,6 @@ The CDK CLI needs seconds to start, and then polls only every five seconds. The 
 tests/lab/test_cloud_assembly.py checks that both ways have the same results.
 """
 
-from __future__ import annotations
-
 import json
 import time
 import uuid

@@ -1,7 +1,5 @@
 """Client of the lab's control API: what happened, which instances there are, and faults on demand."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import urllib.error

@@ -1,7 +1,5 @@
 """Synthesizes the real CDK app, and deploys it into the account of the local AWS."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

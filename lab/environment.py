@@ -3,8 +3,6 @@
 The local AWS, the hosts and etcd need none of this, because they inherit only the variables that ``starter.py`` names.
 """
 
-from __future__ import annotations
-
 import os
 import urllib.request
 from functools import cache

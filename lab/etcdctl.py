@@ -1,7 +1,5 @@
 """etcdctl, as a person would use it."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The etcd binaries of a lab. Each host and each function runs the release that its stack names."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 

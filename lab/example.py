@@ -1,7 +1,5 @@
 """Runs an app of ``examples/`` as it is, with the settings that the lab needs: ``python -m lab.example NAME``."""
 
-from __future__ import annotations
-
 import functools
 import importlib
 import runpy

@@ -1,7 +1,5 @@
 """A VPC that a user already has before the deployment."""
 
-from __future__ import annotations
-
 import ipaddress
 from typing import Any, NamedTuple
 

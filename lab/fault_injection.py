@@ -1,7 +1,5 @@
 """Faults for a running lab."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

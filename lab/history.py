@@ -1,7 +1,5 @@
 """What the clients of a cluster saw, and the checks for lost writes and stale reads."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """A small client of etcd's JSON gateway."""
 
-from __future__ import annotations
-
 import base64
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The class ``Lab``, which starts the simulated AWS and the hosts, deploys the stack, and operates the cluster."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -408,7 +406,7 @@ class Lab(FaultInjection):
             self.control.instances()
             with processes.connection(self.state.aws_port):
                 return True
-        except (ControlError, OSError):
+        except ControlError, OSError:
             return False
 
     def _stop_processes(self) -> None:

@@ -4,8 +4,6 @@ The lab needs this if it runs the functions on a Python that is newer than every
 Compiled packages work only on the version for which they were built. The template keeps the runtime of the setting.
 """
 
-from __future__ import annotations
-
 import runpy
 import sys
 from pathlib import Path

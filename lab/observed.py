@@ -1,7 +1,5 @@
 """What can be observed of a running lab."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Groups that run the bash container: without lifecycle hooks, and their hosts without the agent."""
 
-from __future__ import annotations
-
 import base64
 import json
 from dataclasses import dataclass

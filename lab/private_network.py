@@ -3,8 +3,6 @@
 In any other network, the kernel closes the connections of a killed etcd, so its clients notice at once.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import subprocess

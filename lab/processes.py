@@ -1,7 +1,5 @@
 """Starts processes, and stops exactly those."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import fcntl

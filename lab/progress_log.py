@@ -1,7 +1,5 @@
 """Progress messages with the elapsed time, for the demo and the lab's command line."""
 
-from __future__ import annotations
-
 import time
 
 

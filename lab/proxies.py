@@ -1,7 +1,5 @@
 """A group of etcd proxies, which follow the cluster by ``PROXY_ASG``."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import TYPE_CHECKING, Any, Final

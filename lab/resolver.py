@@ -3,8 +3,6 @@
 Linux, and only where mounting is allowed: nothing but port 53 of a host named in /etc/resolv.conf is asked.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """What the lab needs on this machine: MiniStack's environment, the CDK CLI, node, the agent's bundle."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

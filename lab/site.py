@@ -1,7 +1,5 @@
 """The ports, addresses and processes of a running lab, kept in ``state.json`` for other processes."""
 
-from __future__ import annotations
-
 import dataclasses
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """Makes the disk of a running etcd slow, by delaying its syncs with strace."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

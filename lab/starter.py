@@ -1,7 +1,5 @@
 """Starts the two processes of a lab: the local AWS, and the hosts."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Runs work beside a ``with`` block."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from typing import TYPE_CHECKING

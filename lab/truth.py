@@ -1,7 +1,5 @@
 """Reads the output of ``etcd-aws status`` as an operator does, for comparisons with what the clients experienced."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -4,8 +4,6 @@ Nothing is installed, and the packages' scripts do not run. It needs apt and Deb
 package debian-archive-keyring.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import platform

@@ -4,8 +4,6 @@ Their dates come from GitHub, and their checksums from each release's own ``SHA2
 release in the list must still be the same.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Mapping
 

@@ -1,7 +1,5 @@
 """Finds code that no unit test checks, with mutmut: ``python -m tools.mutants guard users``."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import shutil

@@ -3,8 +3,6 @@
 The whole output stays in build/demo.log. It also has the parameter and the peers file that the README quotes.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -1,7 +1,5 @@
 """Finds out in which account and region a command runs, and which flags lead another command there."""
 
-from __future__ import annotations
-
 import os
 from argparse import Namespace
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Hands the command's credentials to the agent's code and to the AWS CLI, so that neither asks for another MFA code."""
 
-from __future__ import annotations
-
 import os
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds, by a cluster's name, the buckets that its earlier stacks have left behind."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -92,7 +90,7 @@ def _tagged_buckets(session: Session, cluster: str) -> set[str]:
     pages = tagging.get_paginator("get_resources").paginate(TagFilters=[tag], ResourceTypeFilters=["s3"])
     try:
         return {arn.rpartition(":")[2] for arn in pages.search("ResourceTagMappingList[].ResourceARN")}
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return set()
 
 

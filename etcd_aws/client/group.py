@@ -1,7 +1,5 @@
 """The cluster's Auto Scaling group, which has the cluster's name."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial

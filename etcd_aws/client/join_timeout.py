@@ -4,8 +4,6 @@ No instance can join without a quorum. So in a long outage, healthy replacements
 forms its cluster from those instances, and CloudWatch keeps the alarm on for another 20 minutes by default.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from etcd_aws_cluster.api.diagnosis import Service

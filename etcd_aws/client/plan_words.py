@@ -1,7 +1,5 @@
 """Translates the names in the controller's plan into ordinary words, for printing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

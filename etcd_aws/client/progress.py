@@ -3,8 +3,6 @@
 One observation is never a verdict. A poll that fails is repeated, and so is a poll that raises a ``TentativeError``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager

@@ -4,8 +4,6 @@ boto3 retries most calls for a few seconds. These functions cover longer failure
 disabled.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from http import HTTPStatus

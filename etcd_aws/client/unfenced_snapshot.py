@@ -1,7 +1,5 @@
 """Saves a cluster's data before its instances are terminated, and names the members whose data is not saved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
@@ -187,7 +185,7 @@ class UnfencedSnapshot:
         """Return the instances that are past their launch and stay in the group, but have no member in the record."""
         try:
             record = read_record(self._ssm, self._cluster)
-        except (CommandError, BotoCoreError, ClientError):
+        except CommandError, BotoCoreError, ClientError:
             return []
         if not has_cluster(record):
             return []
@@ -201,7 +199,7 @@ class UnfencedSnapshot:
         """
         try:
             return _members_in(self._read_status())
-        except (CommandError, BotoCoreError):
+        except CommandError, BotoCoreError:
             return {}
 
 

@@ -1,7 +1,5 @@
 """Runs a command or a shell that can use etcd from outside the VPC (docs/connect.md)."""
 
-from __future__ import annotations
-
 import math
 import os
 import shutil

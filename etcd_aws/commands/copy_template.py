@@ -1,7 +1,5 @@
 """Writes the template of the bucket that receives a copy of a cluster's backups (docs/backups.md)."""
 
-from __future__ import annotations
-
 import json
 import re
 from argparse import Namespace

@@ -1,7 +1,5 @@
 """``etcd-aws pause`` and ``etcd-aws resume``."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 
 from boto3.session import Session

@@ -1,7 +1,5 @@
 """Replaces a file so that an interruption leaves either its old or its new content."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -1,7 +1,5 @@
 """Recognizes a file by its first bytes."""
 
-from __future__ import annotations
-
 import re
 
 from etcd_aws_cluster.snapshot.bolt_meta import MAGIC, META_BYTES, VERSION, Meta, read_meta

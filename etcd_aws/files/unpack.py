@@ -1,7 +1,5 @@
 """Converts other kinds of backups to an ordinary snapshot: a zip, a gzip, or a copy of a member's database file."""
 
-from __future__ import annotations
-
 import errno
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """The table of ``etcd-aws history``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

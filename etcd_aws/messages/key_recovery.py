@@ -1,7 +1,5 @@
 """The commands and the advice that ``history`` and ``restore-keys`` print for an operator's next step."""
 
-from __future__ import annotations
-
 import shlex
 from argparse import Namespace
 from collections.abc import Sequence

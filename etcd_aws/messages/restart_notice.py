@@ -1,7 +1,5 @@
 """Tells the operator which clients can hang after a restore or a start (docs/contributing/decisions/0033-tokens.md)."""
 
-from __future__ import annotations
-
 from ..client.status import Status
 
 _MANUAL = "docs/client-recipes.md#clients-with-a-password"

@@ -1,7 +1,5 @@
 """What commands say about a bucket in which each snapshot overwrites the previous one."""
 
-from __future__ import annotations
-
 from ..client.status import Status
 
 

@@ -1,7 +1,5 @@
 """Runs the hosts: ``python -m lab.hosts``. When the local AWS ends, this ends with all its processes."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Disks of the hosts that can be full: a tmpfs each, in the mount namespace of the hosts' process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from typing import TYPE_CHECKING, Final

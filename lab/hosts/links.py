@@ -1,7 +1,5 @@
 """The links between the members of a lab, which can be cut."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

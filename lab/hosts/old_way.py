@@ -6,8 +6,6 @@ lists; here each waits until the group is whole. Joining a cluster, and evicting
 A proxy lists the instances of the group that ``PROXY_ASG`` names.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Which process is at the other end of a local connection, by the kernel's sock_diag(7)."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What MiniStack lacks to check IAM policies, where the lab enforces them."""
 
-from __future__ import annotations
-
 import json
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Lets a handler close the connection in place of a response, which ASGI has no message for."""
 
-from __future__ import annotations
-
 from hypercorn.asyncio.tcp_server import TCPServer
 from hypercorn.events import Event, RawData
 

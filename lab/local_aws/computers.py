@@ -1,7 +1,5 @@
 """What the hosts of the instances need to know, and the metadata service of each."""
 
-from __future__ import annotations
-
 import hashlib
 import logging
 import threading

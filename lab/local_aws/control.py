@@ -1,7 +1,5 @@
 """The lab's control API: journal, instances, and faults on demand. JSON over HTTP, on loopback."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

@@ -5,8 +5,6 @@ The command decides by that type: https://docs.aws.amazon.com/lambda/latest/dg/p
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

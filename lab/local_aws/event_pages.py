@@ -6,8 +6,6 @@ the first event that it has seen already, and would miss the older ones, such as
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from ministack.services.cloudformation import handlers

@@ -5,7 +5,6 @@ Recorded events, which show a rollback before any resource is updated: https://g
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 

@@ -5,7 +5,6 @@ https://docs.aws.amazon.com/AWSCloudFormation/latest/UserGuide/using-cfn-updatin
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 from typing import Any
 

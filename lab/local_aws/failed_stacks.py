@@ -6,8 +6,6 @@ https://github.com/o3de/o3de/pull/1528
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 from typing import Any, Final
 from xml.sax.saxutils import escape
 

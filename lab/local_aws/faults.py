@@ -1,7 +1,5 @@
 """Faults on demand: the next calls of an AWS action fail, before or after they take effect, or are slow."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,6 @@
 """Machine images with a creation date, and the public parameters that name the newest one."""
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 import re
 import time

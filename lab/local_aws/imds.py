@@ -1,7 +1,5 @@
 """The instance metadata service, version 2 only: one listener on each instance's own address."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import threading

@@ -1,7 +1,5 @@
 """A log of every change of lifecycle state and of a host, with the machine's monotonic clock."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

@@ -6,8 +6,6 @@ when the invocation ends, which can be after a test has cleaned up.
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 from typing import Any
 
 from ministack.services import cloudwatch_logs, lambda_svc

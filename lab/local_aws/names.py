@@ -1,7 +1,5 @@
 """Checks at start that MiniStack has the private names that the lab uses, so that another version is refused."""
 
-from __future__ import annotations
-
 import importlib
 import importlib.metadata
 from typing import Final

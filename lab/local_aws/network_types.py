@@ -2,8 +2,6 @@
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import Any

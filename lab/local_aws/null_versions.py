@@ -10,7 +10,6 @@ https://docs.aws.amazon.com/AmazonS3/latest/userguide/AddingObjectstoVersionSusp
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 from collections.abc import Callable
 from http import HTTPStatus

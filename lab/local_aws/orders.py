@@ -1,7 +1,5 @@
 """Passes commands, such as "fill this disk", from the control API to the process that runs the hosts."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ https://docs.aws.amazon.com/systems-manager/latest/userguide/monitoring-systems-
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import json
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Any

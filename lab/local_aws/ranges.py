@@ -1,7 +1,6 @@
 """A byte range of an object's version. MiniStack answers with the whole object if the request names a version."""
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 from http import HTTPStatus
 from typing import Any

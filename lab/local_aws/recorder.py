@@ -1,7 +1,5 @@
 """Records which role called which action on which resource, and whether it was allowed, for tests of the policies."""
 
-from __future__ import annotations
-
 import threading
 from typing import Any
 

@@ -6,8 +6,6 @@ https://docs.aws.amazon.com/AmazonS3/latest/API/API_CreateMultipartUpload.html
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this
 
-from __future__ import annotations
-
 import xml.etree.ElementTree as ET
 from contextvars import ContextVar
 from http import HTTPStatus

@@ -6,8 +6,6 @@ unless a test holds them.
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import threading
 import time
 from contextlib import suppress

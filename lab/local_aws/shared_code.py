@@ -1,7 +1,5 @@
 """Unpacks each zip file of function code once. MiniStack would spend a second on it at every cold start."""
 
-from __future__ import annotations
-
 import hashlib
 import tempfile
 import threading

@@ -1,7 +1,5 @@
 """Runs the simulated Auto Scaling in real time. One thread advances it and sends its events."""
 
-from __future__ import annotations
-
 import logging
 import threading
 import time

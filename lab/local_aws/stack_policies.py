@@ -6,7 +6,6 @@ Only ``Update:Delete`` is enforced, and statements can have no ``Condition``, ``
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 import json
 from fnmatch import fnmatchcase

@@ -4,7 +4,6 @@ Only one-time schedules make the call, because a test would otherwise depend on 
 """
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
-from __future__ import annotations
 
 import json
 import logging

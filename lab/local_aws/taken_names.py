@@ -9,8 +9,6 @@ https://docs.aws.amazon.com/AmazonCloudWatchLogs/latest/APIReference/API_CreateL
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from ministack.services import cloudwatch_logs, lambda_svc, secretsmanager

@@ -3,8 +3,6 @@
 Only fields that the model knows are read and written: nothing private can leak into an answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final

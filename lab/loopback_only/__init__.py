@@ -4,8 +4,6 @@ A network namespace would need privileges that many users do not have, so each r
 ``sitecustomize.py`` for Python, ``preload.cjs`` for Node, and a proxy that does not exist for Go.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs real applications through failures of a lab's cluster, and prints how long each could not work."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

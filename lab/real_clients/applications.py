@@ -1,7 +1,5 @@
 """kube-apiserver, CoreDNS, and the Go and Lua clients. Each has an operation that succeeds only through etcd."""
 
-from __future__ import annotations
-
 import functools
 import json
 import secrets

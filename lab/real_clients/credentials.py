@@ -1,7 +1,5 @@
 """A declared client's certificate and password, obtained with its own IAM role."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

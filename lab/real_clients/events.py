@@ -1,7 +1,5 @@
 """What happens to the cluster while the clients work."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import signal

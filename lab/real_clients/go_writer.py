@@ -1,7 +1,5 @@
 """A Go client that writes 50 times a second, and retries as "Write your own client" in docs/client-recipes.md says."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager

@@ -1,7 +1,5 @@
 """Runs client programs as a host in the VPC would: with the VPC's resolver, and without root."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

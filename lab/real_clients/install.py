@@ -1,7 +1,5 @@
 """Installs the client programs into .cache/clients, without changing anything outside the project."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess

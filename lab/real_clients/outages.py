@@ -1,7 +1,5 @@
 """Lets each client work all the time, and measures for how long it could not."""
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import json

@@ -1,7 +1,5 @@
 """A PostgreSQL primary and a replica, managed by Patroni."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import time

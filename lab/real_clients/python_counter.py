@@ -1,7 +1,5 @@
 """Three Python processes contend for one lock, and increment a counter under it."""
 
-from __future__ import annotations
-
 import base64
 import json
 import threading

@@ -1,7 +1,5 @@
 """Causes each error that docs/clients.md lists for the Python client, and lets the client wait for its secret."""
 
-from __future__ import annotations
-
 import json
 import re
 import socket

@@ -1,7 +1,5 @@
 """Runs the deployed function of ``examples/shop`` as a process, with its own code, role and environment."""
 
-from __future__ import annotations
-
 import io
 import json
 import urllib.request

@@ -1,7 +1,5 @@
 """Freezes the member that serves a ``follow``. Its connections stay open, so only gRPC's pings can detect that."""
 
-from __future__ import annotations
-
 import json
 import signal
 import time

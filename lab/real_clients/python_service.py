@@ -1,7 +1,5 @@
 """The example's service keeps a key registered. This measures when the key returns, and when it disappears."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

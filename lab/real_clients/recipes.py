@@ -1,7 +1,5 @@
 """Reads the clients' configuration from the manual, so that the test runs what it says."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """All real clients at work against one lab."""
 
-from __future__ import annotations
-
 import functools
 import ipaddress
 import json

@@ -1,7 +1,5 @@
 """Runs the manual's script that writes a client's secret to files, with the real AWS CLI."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

@@ -1,7 +1,5 @@
 """Traefik, connected as "Ready-made programs" in docs/client-recipes.md says. It sends no keep-alive pings."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """``make torture``: ``python -m lab.torture``."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -1,7 +1,5 @@
 """Tells the AWS errors that the lab has caused from those that the product has caused, by an AwsError's message."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Calls the backup function during a seed, and remembers which backups exist."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -1,7 +1,5 @@
 """Judges a seed by what the clients saw, the final state and the logs. Pure; each function returns what is wrong."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

@@ -1,7 +1,5 @@
 """What the message of a command that has failed claims. Both kinds of torture compare that with what happened."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

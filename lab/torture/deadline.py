@@ -1,7 +1,5 @@
 """Limits a wait by the cluster's progress, because a fixed limit that suits a busy machine would let a stall pass."""
 
-from __future__ import annotations
-
 import math
 import time
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """The faults, as values: kind, target, time and duration. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs seeds in one lab. A new lab is started after a failure, for other settings, and before the journal gets long."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import itertools

@@ -1,7 +1,5 @@
 """AWS's bad habits during one seed."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from datetime import UTC, datetime

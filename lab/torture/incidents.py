@@ -1,7 +1,5 @@
 """The partial failures, and what the product must report and do about each. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from typing import Final

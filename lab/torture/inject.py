@@ -1,7 +1,5 @@
 """Applies a schedule's faults to a lab, and undoes them."""
 
-from __future__ import annotations
-
 import contextlib
 import signal
 import time

@@ -1,7 +1,5 @@
 """The events that take several steps, such as a restore. Each runs in a thread, so that other faults go on."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import math

@@ -1,7 +1,5 @@
 """Runs seeds on several labs side by side, each in a process of its own."""
 
-from __future__ import annotations
-
 import multiprocessing
 import queue
 import time

@@ -1,7 +1,5 @@
 """Formats the results: one line for each seed, and the totals."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Tracks the instances of one seed. It reads the lab's journal, because faults can make AWS calls fail."""
 
-from __future__ import annotations
-
 import threading
 from typing import TYPE_CHECKING, Any, Final
 
@@ -78,7 +76,7 @@ class Roster:
             try:
                 entries = self._lab.transitions(after=self._after, wait_s=_WAIT_S)
                 self._take(entries)
-            except (ControlError, OSError):
+            except ControlError, OSError:
                 self._ended.wait(_WAIT_S)
 
     def _take(self, entries: list[dict[str, Any]]) -> None:

@@ -4,8 +4,6 @@ etcd keeps acknowledged writes only while a majority of the voters' disks surviv
 schedule within that limit, except for those that lose the majority on purpose.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """One seed on a running lab: a new cluster forms, faults are injected, it settles, and the checker judges it."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

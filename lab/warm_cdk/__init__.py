@@ -4,8 +4,6 @@ Most of the time of ``cdk synth`` goes into starting the CLI, Python and Node, a
 tests/lab/test_warm_cdk.py checks that both ways give the same template.
 """
 
-from __future__ import annotations
-
 import atexit
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Runs ``app.py`` once for each request on its input, and responds whether the output can be deployed."""
 
-from __future__ import annotations
-
 import json
 import os
 import runpy
@@ -47,7 +45,7 @@ def _synthesize(request: Request) -> bool:
     try:
         with patch.dict(os.environ, request["environment"], clear=True), patch("aws_cdk.App", app):
             runpy.run_path(str(ROOT / "app.py"), run_name="__main__")
-    except (Exception, SystemExit):  # noqa: BLE001  # the CLI then runs the app again, and reports the failure
+    except Exception, SystemExit:  # noqa: BLE001  # the CLI then runs the app again, and reports the failure
         traceback.print_exc()
         return False
     return _is_deployable(Path(request["output"]))

@@ -1,7 +1,5 @@
 """Reads the agent's files as systemd does."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs etcd's own tools, and saves snapshots for them to check. The member is the one named ``a``."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from pathlib import Path

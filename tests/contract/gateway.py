@@ -1,7 +1,5 @@
 """What tests need to call etcd's JSON gateway."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A proxy between etcd members that can drop the leader's log entries, and still passes its heartbeats."""
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import threading

@@ -1,7 +1,5 @@
 """Lets the same test run against the fake etcd and against real etcd of each version."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Fixtures of the end-to-end tests. Each file deploys its own lab, and its tests run in order."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

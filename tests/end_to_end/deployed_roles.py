@@ -1,7 +1,5 @@
 """Reads the IAM roles of a deployed stack: their ARNs, their permissions, and the calls that they have made."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

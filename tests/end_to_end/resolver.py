@@ -1,7 +1,5 @@
 """etcdctl that finds the members by the cluster's DNS names."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs ``make acceptance`` against the lab instead of an AWS account."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Updates of a running stack that are refused or rolled back. test_versions.py has updates that succeed."""
 
-from __future__ import annotations
-
 import json
 import platform
 import subprocess

@@ -3,8 +3,6 @@
 The tests share a lab, and run in the order written.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import platform

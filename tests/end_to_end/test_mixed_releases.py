@@ -1,7 +1,6 @@
 """A command and a stack work together if they are at most one release apart. An older stack is refused."""
 
 import json
-import json
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ From the deployment that succeeds onwards, AWS has its bad habits.
 Also tests etcd_aws/clock.py.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

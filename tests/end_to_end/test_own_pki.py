@@ -1,7 +1,5 @@
 """A cluster with certificates from the user's own CA."""
 
-from __future__ import annotations
-
 import ipaddress
 import json
 from collections.abc import Iterator

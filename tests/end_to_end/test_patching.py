@@ -1,7 +1,5 @@
 """The maintenance window, a deregistered image, and the test of a new etcd before an upgrade."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -4,8 +4,6 @@ The tests run in the order written. The hosts and the restore test download etcd
 functions have an older boto3. Every role is denied uploads without an encryption header.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

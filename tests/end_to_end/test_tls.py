@@ -3,8 +3,6 @@
 Before that, the functions' password is changed while the cluster uses http, where no certificate repairs their login.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A few schedules of `make torture` (docs/contributing/lab.md#torture-runs), in one lab."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

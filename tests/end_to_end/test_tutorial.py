@@ -3,8 +3,6 @@
 The lab has the settings that the page's ``make lab-up`` gives it, and not those of ``init --production``.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

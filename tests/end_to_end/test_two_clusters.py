@@ -1,7 +1,5 @@
 """Two clusters of one app in one account. Each has its own controller, and neither affects the other."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Upgrades a cluster step by step to the newest etcd, and downgrades it as docs/patching.md describes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from functools import partial

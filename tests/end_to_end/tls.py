@@ -1,7 +1,5 @@
 """TLS helpers for tests: handshakes with members, a search for leaked private keys, and a user's own CA."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket
@@ -44,7 +42,7 @@ def answers(address: str, port: int, *, files: ClientFiles | None, path: str = "
     try:
         with socket.create_connection((address, port), _TIMEOUT_S) as plain, context.wrap_socket(plain) as secured:
             return _is_get_served(secured, address, path)
-    except (ssl.SSLError, ConnectionError):
+    except ssl.SSLError, ConnectionError:
         return False
 
 

@@ -1,7 +1,5 @@
 """``python -m tests.explorer``, from the root of the repository."""
 
-from __future__ import annotations
-
 import sys
 
 from tests.explorer.cli import main

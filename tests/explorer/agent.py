@@ -1,7 +1,5 @@
 """The shipped agent's decision on a simulated host."""
 
-from __future__ import annotations
-
 import enum
 import functools
 

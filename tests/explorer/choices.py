@@ -1,7 +1,5 @@
 """What the controller decides in a state: the shipped planner, second check and executor, called once for each view."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator

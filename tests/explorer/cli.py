@@ -5,8 +5,6 @@ python -m tests.explorer --scope form-3 --states 100000
 python -m tests.explorer --replay form-1:0.0
 """
 
-from __future__ import annotations
-
 import argparse
 import time
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait

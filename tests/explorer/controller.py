@@ -1,7 +1,5 @@
 """The state of a controller: its next call, and what it has done in its run."""
 
-from __future__ import annotations
-
 from tests.explorer.choices import Choice
 from tests.explorer.state import NO_CALL, NO_CONTROL, NO_NOTE, WRITE, Control, Note, State
 

@@ -1,7 +1,5 @@
 """Databases whose data change on their own, their copies, and how etcd and the controller compare them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.explorer.state import (

@@ -1,7 +1,5 @@
 """The effect of a controller's next call, for each way in which the call can go, and the safety rule that it breaks."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from typing import cast

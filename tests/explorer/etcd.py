@@ -1,7 +1,5 @@
 """The effects of membership changes. ``test_etcd_model.py`` compares them with those of the fake etcd."""
 
-from __future__ import annotations
-
 from tests.explorer.state import (
     ADD_LEARNER,
     ADD_VOTER,

@@ -1,7 +1,5 @@
 """What the agent and etcd do on the hosts, and their faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.explorer.agent import Boot, boot

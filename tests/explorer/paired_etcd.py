@@ -1,7 +1,5 @@
 """Runs the same changes on the explorer's etcd and on the fake one, and compares them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from urllib.parse import urlsplit
 

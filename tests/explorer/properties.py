@@ -4,8 +4,6 @@ Each function returns the broken rule, or an empty text. ``is_current`` says tha
 controller's observation. Some rules apply only then, because no controller could avoid the race.
 """
 
-from __future__ import annotations
-
 from tests.explorer.convert import answers
 from tests.explorer.damage import is_replaceable, voters_of
 from tests.explorer.state import (

@@ -1,7 +1,5 @@
 """What a requested restore promises (INV-12). As in ``properties.py``, the true state is judged, not the record's."""
 
-from __future__ import annotations
-
 from tests.explorer.convert import answers
 from tests.explorer.state import (
     DONE,

@@ -1,7 +1,5 @@
 """What operators do with ``etcd-aws restore``, and how their requests age."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator
 

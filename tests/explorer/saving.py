@@ -1,7 +1,5 @@
 """Clients that write, and the backup function that takes the final snapshot of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.explorer.convert import answers

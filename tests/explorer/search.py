@@ -1,7 +1,5 @@
 """Visits the states of a scope breadth first, so the first story of each problem is a shortest one."""
 
-from __future__ import annotations
-
 import gc
 import math
 import time

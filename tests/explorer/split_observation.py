@@ -1,7 +1,5 @@
 """Observations during which something happens, so that some members answer before it and some after it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from tests.explorer.choices import choices_of

@@ -4,8 +4,6 @@ A *node* is all that belongs to one instance: its etcd process, its data, its me
 outdated answers of AWS say about it, and each controller's note about it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

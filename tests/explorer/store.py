@@ -3,8 +3,6 @@
 A stale write only raises the version here, because all readers ignore its content.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.explorer.state import (

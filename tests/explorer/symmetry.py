@@ -1,7 +1,5 @@
 """Turns equivalent states into the same state, so that each is searched once."""
 
-from __future__ import annotations
-
 from tests.explorer.state import (
     EMPTY,
     ENDED,

@@ -1,7 +1,5 @@
 """Compares the explorer's etcd with the fake etcd, which tests/contract compares with real ones."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

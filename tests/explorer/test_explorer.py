@@ -1,7 +1,5 @@
 """A short search of every scope, and tests of the search itself."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

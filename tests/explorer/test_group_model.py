@@ -1,7 +1,5 @@
 """Compares the explorer's Auto Scaling group with the lab's, which tests/lab compares with AWS's documentation."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """The steps of AWS, operators and time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.explorer import damage, hosts, restoring, saving, store

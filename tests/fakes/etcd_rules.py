@@ -3,8 +3,6 @@
 The fake and the explorer use these rules; tests/contract compares them with real etcd.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from etcd_aws_cluster.core.facts.releases import parse_release

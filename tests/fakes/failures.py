@@ -1,7 +1,5 @@
 """Injects failures into the fakes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager

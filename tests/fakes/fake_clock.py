@@ -1,7 +1,5 @@
 """A clock that a test sets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 

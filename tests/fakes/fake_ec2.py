@@ -1,7 +1,5 @@
 """EC2 and an event bus in memory, on which the lab's model of Auto Scaling can run without a server."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Authentication is enabled. Only the requests that read a member's status are served. A timeout takes no time.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from datetime import timedelta

@@ -10,8 +10,6 @@ AWS acts only in ``advance()``, so the test decides when that happens.
     group.advance()  # first in Terminating:Wait, a fourth one in Pending:Wait
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

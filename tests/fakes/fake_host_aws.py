@@ -1,7 +1,5 @@
 """The AWS that the agent sees: a loopback HTTP server for IMDSv2, Parameter Store and Auto Scaling."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import ssl

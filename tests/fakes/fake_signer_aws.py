@@ -1,7 +1,5 @@
 """The AWS that the agent sees when it needs certificates: parameters, secrets, and a signer that signs any request."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

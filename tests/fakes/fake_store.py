@@ -1,7 +1,5 @@
 """The record in memory: the shipped adapter with a dict in place of Parameter Store."""
 
-from __future__ import annotations
-
 from collections import UserDict
 from datetime import UTC, datetime
 from functools import lru_cache

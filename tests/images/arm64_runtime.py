@@ -3,8 +3,6 @@
 No binfmt handler is registered, so the emulated Python cannot start arm64 programs.
 """
 
-from __future__ import annotations
-
 import importlib
 import json
 import shutil

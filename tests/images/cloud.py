@@ -1,7 +1,5 @@
 """Simulates AWS in a machine's network: IMDSv2, Parameter Store, the signer, and an S3 that checks signatures."""
 
-from __future__ import annotations
-
 import operator
 import re
 import socket

@@ -1,7 +1,5 @@
 """Fixtures of the image tests: a machine that simulates an EC2 instance, and the files that it downloads."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs Podman in place of Docker, with the same Dockerfile and command line, and with its own storage."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from dataclasses import dataclass

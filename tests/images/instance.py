@@ -1,7 +1,5 @@
 """A machine that simulates an EC2 instance, and the checks of its etcd."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

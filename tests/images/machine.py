@@ -1,7 +1,5 @@
 """Boots a Debian root with systemd as its first process, in its own namespaces and cgroup."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import itertools

@@ -1,7 +1,5 @@
 """The agent's OCI image: its Dockerfile built on a plain Debian root, and run like the bash container."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Boots a plain Debian with the real user data, real cloud-init and real systemd."""
 
-from __future__ import annotations
-
 import threading
 from pathlib import Path
 

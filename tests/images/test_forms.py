@@ -1,7 +1,5 @@
 """Validates each kind of user data with cloud-init, Ignition and systemd, and boots Flatcar's units on Debian."""
 
-from __future__ import annotations
-
 import dataclasses
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """A test run fails if it has changed the machine that it runs on."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Runs the shipped disk script and its units on loop devices that look like NVMe disks."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from pathlib import Path

@@ -3,8 +3,6 @@
 The rules judge by what the fakes know, and by the traits of the faults. They never use the product's diagnosis.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator, Mapping, Sequence

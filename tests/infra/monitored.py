@@ -3,8 +3,6 @@
 The template decides which alarms exist, when the backup function runs, and when the cluster stops and starts.
 """
 
-from __future__ import annotations
-
 import functools
 import inspect
 import json

@@ -3,8 +3,6 @@
 The simulator is https://github.com/cloud-copilot/iam-simulate. It runs in a Node.js process.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterable, Mapping

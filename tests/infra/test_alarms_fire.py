@@ -5,8 +5,6 @@ A new alarm needs one entry in ``FAULTS``.
 Also tests lambda_src/etcd_aws_cluster/api/alarms.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace

@@ -5,8 +5,6 @@
     pytest tests/infra/test_partial_failures.py -k "[slow_follower+no_capacity]" -rP
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 

@@ -3,8 +3,6 @@
 Also tests infra/etcd_aws_cdk/parts/repair.py.
 """
 
-from __future__ import annotations
-
 import re
 
 from etcd_aws_cluster.api.clients import FUNCTIONS_USER, user_secret_name

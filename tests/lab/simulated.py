@@ -1,7 +1,5 @@
 """Calls the lab's Auto Scaling directly, with a fake clock."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import timedelta
 from typing import Any

@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/certificates/member_role.py.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator, Mapping

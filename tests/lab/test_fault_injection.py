@@ -1,7 +1,5 @@
 """Each fault of the lab takes effect, and a real cluster of three recovers from it."""
 
-from __future__ import annotations
-
 import base64
 import itertools
 import time

@@ -1,7 +1,5 @@
 """The lifecycle states of a simulated instance, compared with AWS's documentation."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from typing import Any, NamedTuple

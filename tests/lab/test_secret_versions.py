@@ -1,7 +1,5 @@
 """Versions in the simulated Secrets Manager. The signer stores each CA generation as one version."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

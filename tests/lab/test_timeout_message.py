@@ -1,7 +1,5 @@
 """The message of a ``Lab.wait_for`` that timed out."""
 
-from __future__ import annotations
-
 import json
 
 from lab.observed import last_decision

@@ -1,7 +1,5 @@
 """CloudFormation's update policy for Auto Scaling groups, in each of the ways that AWS's documentation leaves open."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """``python -m tests.planted``: plant every bug and print what catches it."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

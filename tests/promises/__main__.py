@@ -1,7 +1,5 @@
 """``python -m tests.promises VERSION``: write down what a release promises. See CONTRIBUTING.md."""
 
-from __future__ import annotations
-
 import sys
 
 from tests.promises.comparison import record

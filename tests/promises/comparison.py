@@ -6,8 +6,6 @@ A promise is a word of a subject: in ``setting etcd:size: default=3``, the word 
 packages its sources may synthesize other templates, or fail.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 It generates examples from the earlier expression, for each branch, each character and each limit of a repetition.
 """
 
-from __future__ import annotations
-
 import re
 import string
 from re import _parser  # type: ignore[attr-defined]

@@ -1,7 +1,5 @@
 """A CA for the tests, made with `cryptography` and not with the agent's code."""
 
-from __future__ import annotations
-
 import datetime as dt
 import ipaddress
 import time

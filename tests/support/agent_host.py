@@ -1,7 +1,5 @@
 """A folder that stands in for an instance's disk, on which tests run the real agent."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

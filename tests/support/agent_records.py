@@ -1,7 +1,5 @@
 """Builds the JSON records that the agent reads, as the controller writes them."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """boto3 clients with scripted responses. botocore checks all parameters and responses against AWS's API model."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime

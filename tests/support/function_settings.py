@@ -1,7 +1,5 @@
 """Builds the settings that a function reads from its environment."""
 
-from __future__ import annotations
-
 import json
 
 from etcd_aws_cluster.runtime.settings import FunctionSettings

@@ -1,7 +1,5 @@
 """Compares the permissions that roles are granted with the calls that the lab has recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

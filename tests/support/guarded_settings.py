@@ -1,7 +1,5 @@
 """Settings and member versions for tests of the deployment guard."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import MemberStatus

@@ -1,7 +1,5 @@
 """A cluster that has formed without the controller, in a group to which the controller is then attached."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.core.facts.model import InstanceId, Result, Transition
 from etcd_aws_cluster.core.facts.policy import Policy
 from tests.fakes.etcd_hosts import endpoint_of

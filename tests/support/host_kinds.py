@@ -1,7 +1,5 @@
 """All kinds of hosts: each operating system and data volume, with and without certificates."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import itertools

@@ -1,7 +1,5 @@
 """Finds the installed Python versions that a host's image may have too."""
 
-from __future__ import annotations
-
 import glob
 import os
 import shutil

@@ -4,8 +4,6 @@ A test deploys ``SETTINGS``, which are those of ``etcd-aws init --production``. 
 Backups then run in the background. A test that needs to know which ones exist calls ``lab.hold_backup_schedules()``.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import json
 import math

@@ -1,7 +1,5 @@
 """Views of a cluster whose instances are gone."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from etcd_aws_cluster.core.observation.view import View

@@ -1,7 +1,5 @@
 """Certificates for tests, issued by the shipped code: a CA in memory, files for etcd, TLS contexts for clients."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Mapping

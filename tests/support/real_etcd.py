@@ -1,7 +1,5 @@
 """Starts and stops real etcd processes on loopback addresses, for tests."""
 
-from __future__ import annotations
-
 import base64
 import functools
 import itertools

@@ -1,7 +1,5 @@
 """A server on 127.0.0.1 that sends exactly the bytes that a test gives it, whether or not they are valid HTTP."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The proofs that callers send to the signer, the identities that STS reports for them, and roles' trust policies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs the commands of docs/template.md with the installed package."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -1,7 +1,5 @@
 """Faults for a ``World``: wrong statuses, launches that fail, and a full database."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import replace

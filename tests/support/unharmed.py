@@ -3,8 +3,6 @@
 Only root can change these, so the check runs only as root.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Finds the clusters in a user's own stack. Each cluster has a status function, even if its group is attached."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple

@@ -1,7 +1,5 @@
 """Runs the preflight's checks of the account before anything is deployed, and chooses settings that pass them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache, partial
 from typing import Any, NamedTuple
@@ -203,7 +201,7 @@ class _Advisor:
         try:
             offering = offered_zones(self._client("ec2"), instance_type)
             offering_both = offering & offered_zones(self._client("ec2"), self._request.production_type)
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return self._default_zones
 
         count = len(self._default_zones)
@@ -218,7 +216,7 @@ class _Advisor:
         try:
             # In an account that has never used this key, DescribeKey creates it.
             key = self._client("kms").describe_key(KeyId="alias/aws/ebs")["KeyMetadata"]
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         self._change({"volume_kms_key": key["Arn"]}, "Auto Scaling may not use the account's default key for EBS")
         return True
@@ -227,7 +225,7 @@ class _Advisor:
         """Allow for a low limit of Lambda's memory. Return whether Lambda's limits could be read."""
         try:
             concurrency = self._client("lambda").get_account_settings()["AccountLimit"]["ConcurrentExecutions"]
-        except (BotoCoreError, ClientError):
+        except BotoCoreError, ClientError:
             return False
         if concurrency >= DEFAULT_CONCURRENCY or self._request.has_low_memory:
             return True
@@ -247,7 +245,7 @@ def _check_egress(ec2: Any, vpc_id: str) -> Iterator[Finding]:  # noqa: ANN401 -
     """Yield a problem if the stack would find no subnets with egress in a VPC. Yield nothing if that is unknown."""
     try:
         egress = find_egress(read_subnets(ec2, vpc_id))
-    except (BotoCoreError, ClientError):
+    except BotoCoreError, ClientError:
         return
     if egress.suits_defaults:
         return

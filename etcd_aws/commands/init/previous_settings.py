@@ -1,7 +1,5 @@
 """Reads the etcd release from the settings that ``init`` is about to replace."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Asks questions until the answers are valid, and validates settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 

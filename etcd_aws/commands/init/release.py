@@ -1,7 +1,5 @@
 """Chooses the etcd release of the new settings. Only a new cluster gets one that was looked up (decision 0026)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Recommends what an unattended cluster needs: somebody who gets its alarms, patches, and egress in each zone."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

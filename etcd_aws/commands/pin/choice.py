@@ -1,7 +1,5 @@
 """Decides which release to pin, and which checksums to keep. Nothing here reads the network or the settings file."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Declares ``etcd-aws pin``."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from datetime import UTC, datetime
 from pathlib import Path

@@ -3,8 +3,6 @@
 Python's decoder finds the positions, in a copy of the text whose comments are blanked.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Says how a pin reaches the cluster. Only the files beside the settings show how the user deploys."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Finds the file with a cluster's settings."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """When ``restore-keys --prune`` may delete keys, and whether it has left the prefix as it was."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from etcd_aws_cluster.api.key_names import readings

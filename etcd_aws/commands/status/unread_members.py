@@ -1,7 +1,5 @@
 """The status's lines on an attached group's members that the controller has never read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rich.text import Text

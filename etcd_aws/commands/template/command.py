@@ -1,7 +1,5 @@
 """Declares ``etcd-aws template``. Its steps need packages that no other command needs."""
 
-from __future__ import annotations
-
 from argparse import Namespace
 from pathlib import Path
 

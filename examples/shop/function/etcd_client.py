@@ -124,7 +124,7 @@ class Etcd:
             time.sleep(random.uniform(pause_s / 2, pause_s))  # noqa: S311
             pause_s = min(2 * pause_s, 5)
 
-    def register(self, key: str, value: str, ttl_s: int = 30) -> "Lease":
+    def register(self, key: str, value: str, ttl_s: int = 30) -> Lease:
         """Write a key, and keep it alive until the ``with`` block ends. Wait while etcd is unavailable or full."""
         while True:
             try:
@@ -135,7 +135,7 @@ class Etcd:
                 logger.warning("Registering %s again after %s", key, _describe(error))
             time.sleep(5)
 
-    def hold_lock(self, key: str, wait_s: float = 60, ttl_s: int = 30) -> "Lease":
+    def hold_lock(self, key: str, wait_s: float = 60, ttl_s: int = 30) -> Lease:
         """Hold a lock until the ``with`` block ends. Raise TimeoutError if it is still taken after ``wait_s``."""
         return self._acquire(key, f"{socket.gethostname()} {uuid.uuid4()}", ttl_s, wait_s, is_lock=True)
 
@@ -157,7 +157,7 @@ class Etcd:
         finally:
             self._per_thread.is_in_operation = False
 
-    def _acquire(self, key: str, value: str, ttl_s: int, wait_s: float, *, is_lock: bool) -> "Lease":
+    def _acquire(self, key: str, value: str, ttl_s: int, wait_s: float, *, is_lock: bool) -> Lease:
         def attempt(client: Client) -> Lease | None:
             holder, current = client.get(key)
             # A lock that has our own value comes from an attempt whose response was lost.

@@ -65,7 +65,7 @@ def parse_yaml(text: str) -> Document:
         nodes = _count_expanded(root)
         repeated_key = _repeated_key(root)  # first, because the construction merges mappings in place
         return Document(loader.construct_document(root), nodes, repeated_key)
-    except (TooManyNodesError, RecursionError):  # an alias can also lead back to its own node
+    except TooManyNodesError, RecursionError:  # an alias can also lead back to its own node
         raise TooManyNodesError from None
     except Exception as error:  # PyYAML raises errors of many types, as for `!!bool maybe`
         mark = getattr(error, "problem_mark", None)

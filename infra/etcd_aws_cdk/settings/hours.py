@@ -91,7 +91,7 @@ class Hours(NamedTuple):
     def _stops(self) -> list[int]:
         return [(start + self.duration_minutes) % _WEEK for start in self.starts]
 
-    def allows_window(self, window: "Window") -> bool:
+    def allows_window(self, window: Window) -> bool:
         """Whether a maintenance window has this time zone, and the cluster runs long enough around each window."""
         has_time = all(self._has_time_for_maintenance(window_start) for window_start in window.starts)
         return has_time and window.time_zone == self.time_zone

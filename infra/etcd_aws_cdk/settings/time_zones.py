@@ -1,7 +1,5 @@
 """Time zones as people type them, in a setting or after ``--at``."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Mapping

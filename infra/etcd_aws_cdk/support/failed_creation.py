@@ -42,7 +42,7 @@ def protected_failed_creation(session: Session, stack_name: str, account: str) -
     try:
         cloudformation = session.client("cloudformation", config=_SHORT_TIMEOUTS)
         (stack,) = cloudformation.describe_stacks(StackName=stack_name)["Stacks"]
-    except (BotoCoreError, ClientError):  # usually there is no such stack
+    except BotoCoreError, ClientError:  # usually there is no such stack
         return None
 
     # The CDK CLI does not pass its --profile to the app, so these credentials may be for another account.

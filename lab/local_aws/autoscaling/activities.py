@@ -1,7 +1,5 @@
 """A group's launches, as DescribeScalingActivities reports them. Sources: tests/support/scaling_activities.py."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Decides what to launch and terminate: desired capacity, unhealthy ones, the warm pool, an instance refresh."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/autoscaling/ec2/userguide/ec2-auto-scaling-event-reference.html
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from .model import LAUNCHING

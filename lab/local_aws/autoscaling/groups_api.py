@@ -1,7 +1,5 @@
 """The API: groups and their tags. Requests and responses are dicts, as in boto3."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from .hooks_api import put_hook

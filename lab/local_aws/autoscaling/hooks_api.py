@@ -1,7 +1,5 @@
 """The API: lifecycle hooks and lifecycle actions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from .model import LAUNCHING, TERMINATING, Group, Hook

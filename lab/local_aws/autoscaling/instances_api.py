@@ -1,7 +1,5 @@
 """The API: instances, standby, instance refresh, warm pool."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from .groups_api import show_instance, show_refresh, show_warm_pool

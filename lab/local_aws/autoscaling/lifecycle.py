@@ -1,7 +1,5 @@
 """An instance's states: https://docs.aws.amazon.com/autoscaling/ec2/userguide/ec2-auto-scaling-lifecycle.html ."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from . import events

@@ -1,7 +1,5 @@
 """All groups of an account and region, and the passing of time."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from .capacity import Capacity

@@ -1,7 +1,5 @@
 """What Auto Scaling keeps about its groups. Names and values are AWS's; times are seconds of the caller's clock."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any, Final

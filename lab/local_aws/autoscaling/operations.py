@@ -1,7 +1,5 @@
 """Which operations of the Auto Scaling API are simulated, by name."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 from . import groups_api, hooks_api, instances_api

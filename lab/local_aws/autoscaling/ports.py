@@ -1,7 +1,5 @@
 """What the state machine needs from outside: EC2, a place for events, ids; and how long things take."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol

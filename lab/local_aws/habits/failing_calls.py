@@ -5,8 +5,6 @@
 - A failed call may have taken effect: "Ensuring Idempotency" in AWS's API references
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from ..faults import CLOSED_CONNECTION, Fault

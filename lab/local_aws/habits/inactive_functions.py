@@ -6,8 +6,6 @@ https://docs.aws.amazon.com/sdk-for-python/v1/reference/clients/lambda/errors/Re
 https://docs.aws.amazon.com/sdk-for-python/v1/reference/clients/lambda/errors/ENINotReadyException/
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Final
 

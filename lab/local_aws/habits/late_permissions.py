@@ -8,8 +8,6 @@ created. The lab creates it in no time, so a delay would fail every deployment.
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import TYPE_CHECKING, Any, Final, NamedTuple

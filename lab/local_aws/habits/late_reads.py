@@ -9,8 +9,6 @@ A late read can follow a current one, as when two reads reach different replicas
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import time

@@ -1,7 +1,5 @@
 """Which habits there are, whom they strike, and the seeded random numbers that decide when."""
 
-from __future__ import annotations
-
 import random
 import time
 from enum import StrEnum

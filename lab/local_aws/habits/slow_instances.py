@@ -4,8 +4,6 @@ On AWS a termination takes minutes, and several hours if the host has a problem:
 https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/TroubleshootingInstancesShuttingDown.html
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The recent values of something, for reads that lag behind."""
 
-from __future__ import annotations
-
 import copy
 import time
 from collections import deque

@@ -11,8 +11,6 @@ A command that fails makes claims too: that its operation has failed, or that so
 say that it does not know the outcome.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """What a seed has observed: the commands with their output, the clusters, and the snapshots. Times are monotonic."""
 
-from __future__ import annotations
-
 import math
 import re
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Runs seeds of commands against one cluster. Only a failed seed gets a new lab."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from typing import TYPE_CHECKING, Final, Self

@@ -1,7 +1,5 @@
 """What colleagues and AWS do while the operator restores: repairs, deployments, denied launches, stuck hosts."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import threading

@@ -1,7 +1,5 @@
 """The commands of a seed. The same seed always has the same plan."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Runs ``etcd-aws`` as a process, answers its questions, and kills it when the plan says so."""
 
-from __future__ import annotations
-
 import codecs
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """One seed of commands. It begins and ends with a healthy cluster, so the next seed can use the same one."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -1,7 +1,5 @@
 """Asks etcd and S3 what is true, without the help of any command."""
 
-from __future__ import annotations
-
 import contextlib
 import tempfile
 import threading

@@ -4,8 +4,6 @@ No check depends on how long something takes. A report is judged by the writes a
 the failure lasts until ``missing_reports`` and ``missing_remedy`` return nothing.
 """
 
-from __future__ import annotations
-
 import itertools
 from typing import TYPE_CHECKING, Final
 

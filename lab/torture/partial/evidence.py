@@ -1,7 +1,5 @@
 """What the clients experienced during an incident, and what the product reported. Times are monotonic seconds."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import dataclass, field

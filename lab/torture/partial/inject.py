@@ -1,7 +1,5 @@
 """Applies a partial failure for the length of a ``with`` block."""
 
-from __future__ import annotations
-
 import contextlib
 import resource
 import socket

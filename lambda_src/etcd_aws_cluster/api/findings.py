@@ -4,8 +4,6 @@ The response is a list of strings. The two functions can be of different release
 back, so the three markers below are part of the format, and must not be reworded.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple, Self
 

@@ -5,8 +5,6 @@ A name is part of an object's key. 0.20.0 stored it only in the metadata of a ``
 its deletion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple

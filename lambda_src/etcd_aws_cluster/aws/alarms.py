@@ -1,7 +1,5 @@
 """The cluster's alarms in CloudWatch."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Requests snapshots from the backup function, which has the permissions and the time that the controller lacks."""
 
-from __future__ import annotations
-
 import json
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads the clients that the stack has declared."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Compares the members' machine images with the newest image from the same publisher."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING

@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/autoscaling/ec2/APIReference/API_Activity.html
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

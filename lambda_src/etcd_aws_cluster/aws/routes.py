@@ -1,7 +1,5 @@
 """Finds out how a VPC's subnets reach S3."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

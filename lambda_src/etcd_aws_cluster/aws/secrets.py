@@ -1,7 +1,5 @@
 """Reads secrets that an operator has stored."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

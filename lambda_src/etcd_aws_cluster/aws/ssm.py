@@ -1,7 +1,5 @@
 """Reads and writes a cluster's parameters in SSM Parameter Store, for the stores of the record and of the reports."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

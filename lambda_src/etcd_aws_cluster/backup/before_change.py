@@ -1,7 +1,5 @@
 """The custom resource that takes a snapshot before etcd or the image changes, and before the stack is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast

@@ -1,7 +1,5 @@
 """Compares the members' data, to find out whose snapshots have to be stored (docs/contributing/decisions/0036)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

@@ -6,8 +6,6 @@ such a snapshot. If the cluster was stopped then, or the copies have failed, a s
 A new snapshot has to follow the copies, because 0.20.0's command imports a bucket's last object as its newest data.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from typing import NamedTuple

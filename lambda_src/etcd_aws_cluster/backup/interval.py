@@ -1,7 +1,5 @@
 """Decides when a snapshot is due if no interval is set: as often as is cheap, and only if something has changed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """What a restore would do with the etcd users in a snapshot (docs/users.md#restore-and-import)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Finds the cluster, and the member to take a snapshot of."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Restores a snapshot inside the function, as a host would, and starts etcd on it."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

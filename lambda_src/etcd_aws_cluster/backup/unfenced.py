@@ -1,7 +1,5 @@
 """Snapshots of a cluster whose writes are not stopped first. It may be corrupt, or have lost its quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from ..api.payloads import TakenSnapshot

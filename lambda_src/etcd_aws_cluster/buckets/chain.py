@@ -1,7 +1,5 @@
 """Decides which stored changes continue which snapshot. This module does no I/O."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The named snapshots of one cluster in its bucket. ``api.named_snapshots`` has the rules."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

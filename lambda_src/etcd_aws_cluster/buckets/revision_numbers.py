@@ -4,8 +4,6 @@ A restored cluster continues above the revisions of the cluster before it. But a
 1 again, so the same number names other data in all earlier snapshots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """Keeps a certificate in the secret of a client that runs no software of this project (docs/users.md)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta

@@ -5,8 +5,6 @@ trust policy is cached in the CA's secret. That adds no risk: anyone who can wri
 https://docs.aws.amazon.com/whitepapers/latest/aws-fault-isolation-boundaries/appendix-a---partitional-service-guidance.html
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress

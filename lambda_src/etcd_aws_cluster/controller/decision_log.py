@@ -1,7 +1,5 @@
 """Logs what the controller decides, with the facts behind each decision."""
 
-from __future__ import annotations
-
 from ..api.snapshots import REPLACED
 from ..core.facts.model import MemberStatus
 from ..core.observation.view import View

@@ -56,5 +56,5 @@ def _instances_in(batch: Any) -> set[str]:  # noqa: ANN401 - JSON
     """
     try:
         return {json.loads(message["body"])["detail"]["instance-id"] for message in batch["Records"]}
-    except (ValueError, TypeError, LookupError, RecursionError):
+    except ValueError, TypeError, LookupError, RecursionError:
         return set()

@@ -1,7 +1,5 @@
 """The function's entry point. A message only starts a run: no decision depends on its content."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

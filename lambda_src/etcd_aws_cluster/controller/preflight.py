@@ -1,7 +1,5 @@
 """The controller's part of the checks before a first deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

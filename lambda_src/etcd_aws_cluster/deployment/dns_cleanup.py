@@ -4,8 +4,6 @@ Route 53 refuses to delete a hosted zone with records, and CloudFormation delete
 https://docs.aws.amazon.com/Route53/latest/APIReference/API_DeleteHostedZone.html
 """
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING, Any
 

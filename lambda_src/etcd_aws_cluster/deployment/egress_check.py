@@ -4,8 +4,6 @@ It reports only problems that would stop the instances too. The instances have a
 of CAs. So a denied request, an unreachable private address and an unknown CA prove nothing.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ipaddress
 import os

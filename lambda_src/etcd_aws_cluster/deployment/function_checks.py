@@ -1,7 +1,5 @@
 """Invokes the cluster's other functions during a deployment, and retries while their problems may be transient."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

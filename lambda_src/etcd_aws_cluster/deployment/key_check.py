@@ -4,8 +4,6 @@ Otherwise both problems would appear only in an emergency. No function can make 
 CloudWatch, so this reads the key's policy. It ignores denials and most conditions, so it never refuses a working key.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase

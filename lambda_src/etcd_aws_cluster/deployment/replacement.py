@@ -4,8 +4,6 @@ The guard cannot see this, because CloudFormation replaces it too. The old clust
 update's cleanup, which continues even if they refuse to be deleted. So the new cluster has to refuse its creation.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any

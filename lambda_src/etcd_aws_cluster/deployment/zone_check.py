@@ -1,7 +1,5 @@
 """Checks that an existing hosted zone can hold the cluster's records, before those in the previous zone are deleted."""
 
-from __future__ import annotations
-
 import time
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Generator, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """HTTP requests to members that may serve HTTP on a separate port (docs/contributing/decisions/0040-http-port.md)."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

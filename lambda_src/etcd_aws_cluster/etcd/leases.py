@@ -1,7 +1,5 @@
 """Reads the TTLs with which leases were granted. etcd has no call that returns more than one."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator
 from contextlib import closing
 from datetime import timedelta

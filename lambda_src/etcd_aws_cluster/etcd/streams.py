@@ -1,7 +1,5 @@
 """Reads the responses that etcd's JSON gateway streams: one JSON object per line."""
 
-from __future__ import annotations
-
 import binascii
 import json
 from collections.abc import Iterable, Iterator

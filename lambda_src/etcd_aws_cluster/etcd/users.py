@@ -1,7 +1,5 @@
 """Reads and changes etcd's users and roles: through the JSON gateway, or over gRPC with a certificate for root."""
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64decode, b64encode
 from datetime import timedelta

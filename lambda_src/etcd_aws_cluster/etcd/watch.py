@@ -1,7 +1,5 @@
 """Reads a member's history with a watch."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Generator, Iterator, Mapping
@@ -36,7 +34,7 @@ def watch(etcd: EtcdClient, endpoint: str, request: Mapping[str, object]) -> Gen
         for line in lines(chunks):
             try:
                 response = json.loads(line)["result"]
-            except (ValueError, KeyError, TypeError, RecursionError):
+            except ValueError, KeyError, TypeError, RecursionError:
                 raise EtcdError(f"{endpoint}: the watch ended: {line[:120]!r}") from None
             yield response
     raise EtcdError(f"{endpoint}: the watch ended early")

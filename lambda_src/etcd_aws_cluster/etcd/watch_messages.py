@@ -3,8 +3,6 @@
 https://github.com/etcd-io/etcd/blob/v3.5.1/api/etcdserverpb/rpc.proto
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Iterator, Mapping
 from typing import Any

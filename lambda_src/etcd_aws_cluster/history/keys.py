@@ -1,7 +1,5 @@
 """Reads and writes etcd's keys. Reads can use any revision that is not compacted."""
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from bisect import bisect_left, bisect_right
 from collections.abc import Generator, Iterator, Mapping, Sequence

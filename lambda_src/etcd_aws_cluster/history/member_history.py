@@ -5,8 +5,6 @@ so again for each 1,000 revisions, under the lock that writes need. So only the 
 changes are found by comparing listings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from ..api.key_names import KeyPattern

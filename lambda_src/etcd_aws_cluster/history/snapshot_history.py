@@ -1,7 +1,5 @@
 """Reads the changes in a snapshot, which contains etcd's history since the last compaction."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Each range of revisions is read from the first source that has it: the continuous backup, a member, or a snapshot.
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """Reads the keys to restore from a snapshot."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 import weakref

@@ -1,7 +1,5 @@
 """The certificate with which the controller connects to etcd. It comes from the signer or from an operator."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets
@@ -89,7 +87,7 @@ def signed_credentials(session: boto3.session.Session, signer: str, *, as_root: 
         functions = session.client("lambda", config=_SIGNER_CONFIG)
         try:
             response = functions.invoke(FunctionName=signer, Payload=payload)
-        except (ClientError, ConnectionClosedError):
+        except ClientError, ConnectionClosedError:
             # Without a certificate, all members look unresponsive. botocore's own retry would also repeat a call that
             # has timed out, for which a run has no time.
             response = functions.invoke(FunctionName=signer, Payload=payload)
@@ -128,7 +126,7 @@ def supplied_credentials(source: str, text: str, now: float) -> TlsCredentials:
     fields = parse_fields(text) or {}
     try:
         ca_pem, certificate_pem, key_pem = (fields[name].encode() for name in ("ca", "cert", "key"))
-    except (ValueError, KeyError, AttributeError):
+    except ValueError, KeyError, AttributeError:
         raise CertificateError(f"{source} is not a JSON object with the strings ca, cert and key (PEM)") from None
 
     try:

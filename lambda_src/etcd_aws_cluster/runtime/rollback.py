@@ -1,7 +1,5 @@
 """Finds out whether a stack is rolling back. CloudFormation's request to a custom resource does not say so."""
 
-from __future__ import annotations
-
 import json
 
 import boto3.session

@@ -5,8 +5,6 @@ new one, or removes a few keys in place. docs/contributing/decisions/0028-change
 for this. The format: https://github.com/etcd-io/bbolt/tree/v1.4.3/internal/common
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os

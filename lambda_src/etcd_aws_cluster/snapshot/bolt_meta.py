@@ -3,8 +3,6 @@
 https://github.com/etcd-io/bbolt/tree/v1.4.3/internal/common
 """
 
-from __future__ import annotations
-
 from struct import Struct
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 The record cannot tell: an empty cluster inherits ``restored_at`` and ``recovered_at`` from the one before it.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from ..core.observation.view import View

@@ -1,7 +1,5 @@
 """When the maintenance window is, and what happened in the last one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from itertools import takewhile

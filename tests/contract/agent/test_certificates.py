@@ -1,7 +1,5 @@
 """Real etcd with the certificates and the peers file that the agent writes: https, http, and both on one port."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import socket

@@ -1,7 +1,5 @@
 """/etc/sysconfig/etcd-peers: etcd needs nothing else, and units written for the bash container still understand it."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import time
@@ -112,7 +110,7 @@ def ask(host: AgentHost, path: str, body: dict[str, Any]) -> dict[str, Any]:
     while True:
         try:
             return dict(fetch_json(url, body, timeout_s=30))
-        except (urllib.error.URLError, ConnectionError, TimeoutError):
+        except urllib.error.URLError, ConnectionError, TimeoutError:
             if time.monotonic() > until:
                 raise
             time.sleep(0.05)

@@ -1,7 +1,5 @@
 """Real etcd forms a cluster from the snapshot that the agent has restored."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """How the backup function installs etcd for a trial restore. test_inspection.py starts that etcd."""
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Database size, quota and alarms, as real etcd reports them."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 from collections.abc import Iterator

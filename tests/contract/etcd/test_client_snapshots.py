@@ -1,7 +1,5 @@
 """Takes snapshots of real etcd with the shipped client, and checks them with etcd's own tools."""
 
-from __future__ import annotations
-
 import subprocess
 from contextlib import closing, suppress
 from pathlib import Path

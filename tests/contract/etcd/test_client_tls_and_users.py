@@ -1,7 +1,5 @@
 """Real etcd with mutual TLS and authentication: the controller has access, and unknown clients do not."""
 
-from __future__ import annotations
-
 import dataclasses
 import ssl
 import urllib.error

@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/etcd/watch_messages.py and lambda_src/etcd_aws_cluster/etcd/grpc.py.
 """
 
-from __future__ import annotations
-
 import itertools
 import random
 from contextlib import closing

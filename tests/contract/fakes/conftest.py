@@ -4,8 +4,6 @@ A ``cluster`` fixture is shared between tests. A test that breaks a cluster form
 The ``strict`` fixtures leave out etcd 2.3, which accepts changes of members that lose the quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -3,8 +3,6 @@
 The explorer uses these rules too (``tests/fakes/etcd_rules.py``). They differ between releases while a voter is down.
 """
 
-from __future__ import annotations
-
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress

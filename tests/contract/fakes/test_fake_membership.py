@@ -1,7 +1,5 @@
 """``EtcdApi`` behaves the same with the fake and with each real etcd, so other tests can trust the fake."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/observer/broken_links.py.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import replace

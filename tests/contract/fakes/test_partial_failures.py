@@ -3,8 +3,6 @@
 Cut links and full volumes need a lab. The torture runs compare those with the same rules as the fakes.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 import resource

@@ -1,7 +1,5 @@
 """The check of a snapshot's checksum while real etcd streams it."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Certificates in the stack: the signer, who may ask it, and who may read certificates of your own."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """The flags that each version of etcd has, and the flags for the hash check."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cdk.settings.etcd_flags import with_hash_check

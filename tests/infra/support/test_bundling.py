@@ -1,7 +1,5 @@
 """What is put into the function's bundle."""
 
-from __future__ import annotations
-
 import importlib
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Renders user data, and reads the files in it."""
 
-from __future__ import annotations
-
 from etcd_aws_cdk.settings.rules import read_settings
 from etcd_aws_cdk.user_data import render_user_data
 from tests.support.host_kinds import DEPLOY_TIME_VALUES, SCHEMES, read_files, settings_of

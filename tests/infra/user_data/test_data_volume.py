@@ -1,7 +1,5 @@
 """Which disk the data volume's script chooses. Here disks are files, in ``tests/images`` they are devices."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

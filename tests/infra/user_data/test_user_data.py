@@ -4,8 +4,6 @@ Also tests infra/etcd_aws_cdk/user_data/cloud_config.py, infra/etcd_aws_cdk/user
 infra/etcd_aws_cdk/user_data/compression.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cdk.settings.model import SettingsError

@@ -1,7 +1,5 @@
 """Decides when each event happens, and runs the year."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta

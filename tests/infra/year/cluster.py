@@ -4,8 +4,6 @@ Around an incident, time passes minute by minute. Between incidents it passes in
 everything runs once, and the published values stand for the rest of the step.
 """
 
-from __future__ import annotations
-
 import tempfile
 from bisect import bisect_left
 from contextlib import suppress

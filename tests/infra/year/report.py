@@ -1,7 +1,5 @@
 """What happened in a year."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

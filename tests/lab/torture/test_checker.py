@@ -1,7 +1,5 @@
 """The checker finds each violation, and nothing where there is none."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

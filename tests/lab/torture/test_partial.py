@@ -1,7 +1,5 @@
 """The checks of a partial failure: what the product reports and does, against what the clients experienced."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

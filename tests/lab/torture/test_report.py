@@ -1,7 +1,5 @@
 """The output of a torture run."""
 
-from __future__ import annotations
-
 from lab.torture import report
 from lab.torture.trial import Result
 

@@ -1,7 +1,5 @@
 """Which faults a seed produces, and which combinations a cluster must survive."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

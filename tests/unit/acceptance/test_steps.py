@@ -1,7 +1,5 @@
 """What ``make acceptance`` does when a step fails. test_acceptance.py runs the steps themselves."""
 
-from __future__ import annotations
-
 import json
 import os
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """What Parameter Store may respond when the agent reads the record."""
 
-from __future__ import annotations
-
 from tests.fakes.fake_host_aws import (
     parameter,
     ssm_error,

@@ -1,7 +1,5 @@
 """The agent's calls to AWS and to the metadata service, with both on loopback."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Pauses between the agent's calls, compared with AWS's limit."""
 
-from __future__ import annotations
-
 import heapq
 import random
 

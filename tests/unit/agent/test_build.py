@@ -3,8 +3,6 @@
 Also tests bootstrap_agent/bundle_main.py.
 """
 
-from __future__ import annotations
-
 import filecmp
 import os
 import shutil

@@ -1,7 +1,5 @@
 """How members and clients get their certificates, from the signer or from a source of their own."""
 
-from __future__ import annotations
-
 import json
 import os
 import stat

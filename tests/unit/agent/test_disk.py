@@ -1,7 +1,5 @@
 """The disk: whole files or none, and data that is moved but never deleted."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

@@ -1,7 +1,5 @@
 """The agent's command line: wrong usage, and what it logs."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

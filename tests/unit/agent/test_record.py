@@ -1,7 +1,5 @@
 """Reading a record: what is accepted, and what the errors say."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import suppress

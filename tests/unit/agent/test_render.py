@@ -1,7 +1,5 @@
 """The text of the peers file."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

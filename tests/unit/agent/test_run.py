@@ -3,8 +3,6 @@
 Also tests bootstrap_agent/etcd_aws_agent/errors.py.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 

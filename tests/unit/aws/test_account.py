@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/aws/routes.py.
 """
 
-from __future__ import annotations
-
 import functools
 import io
 import json

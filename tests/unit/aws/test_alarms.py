@@ -1,7 +1,5 @@
 """Which of the account's alarms the status reports."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.aws.alarms import firing_alarms
 from tests.support.aws_stubs import SESSION, scripted
 

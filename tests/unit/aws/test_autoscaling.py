@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/aws/errors.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime

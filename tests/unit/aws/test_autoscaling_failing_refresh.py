@@ -1,7 +1,5 @@
 """An instance refresh is cancelled when the first instance that it launches does not become a member."""
 
-from __future__ import annotations
-
 import pytest
 from botocore.exceptions import ClientError
 

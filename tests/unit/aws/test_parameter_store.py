@@ -1,7 +1,5 @@
 """Old generations' parameters are deleted, and no late writer and no repair misreads their absence."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """The calls to Secrets Manager. An unreadable secret is never treated as a missing one."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.aws.secrets import SecretReader

@@ -1,7 +1,5 @@
 """An upgrade of etcd needs a snapshot. Nothing else that CloudFormation does may fail for want of one."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

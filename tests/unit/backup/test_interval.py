@@ -1,7 +1,5 @@
 """What frequent snapshots cost. test_schedule.py tests when they are due."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.backup.interval import MONTH_MIN, interval_s, price

@@ -1,7 +1,5 @@
 """Whether there is a cluster to take snapshots of."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The files and processes of a trial restore. tests/contract/backup starts real etcd."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Which stored changes continue a snapshot. tests/contract/backup/continuous has changes of real etcd."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.backup.continuous.capture import reason_for_snapshot

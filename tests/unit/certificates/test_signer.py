@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/core/access/trust.py.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from urllib.parse import parse_qs, quote
 

@@ -1,7 +1,5 @@
 """The cost that ``etcd-aws init`` estimates is the one in the manual."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -3,8 +3,6 @@
 Also tests etcd_aws/cli.py.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

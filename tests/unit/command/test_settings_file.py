@@ -1,7 +1,5 @@
 """The file of settings that ``etcd-aws template`` and ``init`` read."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

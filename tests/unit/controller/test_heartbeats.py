@@ -1,7 +1,5 @@
 """Instances can wait as long as they have to: each run sends heartbeats, whatever it decides and however it ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Interrupts each scenario at each change, before and after its effect. The next runs must have the same result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Stale writes: a write of the record takes effect after later ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

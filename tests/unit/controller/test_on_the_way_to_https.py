@@ -1,7 +1,5 @@
 """A cluster migrates from http to https, member by member, while it serves both."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from etcd_aws_cluster.core.errors import EtcdError

@@ -4,8 +4,6 @@ Every circumstance is combined with everything that can happen to a member, duri
 the group has its size again, and a healthy voter on each instance in service.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 

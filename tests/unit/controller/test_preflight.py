@@ -1,7 +1,5 @@
 """The controller's trial calls before a first deployment."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import MagicMock, Mock
 

@@ -5,8 +5,6 @@ lambda_src/etcd_aws_cluster/controller/run_timer.py and
 lambda_src/etcd_aws_cluster/controller/decision_log.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/core/ports.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Two controllers run by mistake, and disagree whether a cluster has formed. The first outcome counts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

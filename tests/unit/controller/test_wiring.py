@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/aws/backup_function.py and lambda_src/etcd_aws_cluster/handler.py.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

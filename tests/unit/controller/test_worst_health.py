@@ -1,7 +1,5 @@
 """A run publishes the worst health that it has observed, although it ends when the members are back."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric

@@ -1,7 +1,5 @@
 """Restarts the members of a ``World``, for the tests of the count of restarts and of the rule that uses it."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from etcd_aws_cluster.core.facts.model import InstanceId

@@ -1,7 +1,5 @@
 """The values of the metrics in each state of a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from itertools import pairwise

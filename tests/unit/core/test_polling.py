@@ -1,7 +1,5 @@
 """When a run observes again, and when it ends."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A web server for etcd's archive."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 from http.server import BaseHTTPRequestHandler

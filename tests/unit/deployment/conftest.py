@@ -1,7 +1,5 @@
 """Fixtures of the custom resources' tests."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

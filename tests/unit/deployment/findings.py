@@ -1,7 +1,5 @@
 """What a preflight check may find."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.api.findings import Finding
 
 DENIED = "GetParameters for /etcd-aws-cluster/etcd/record failed: AccessDeniedException: no"

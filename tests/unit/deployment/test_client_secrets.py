@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/deployment/rehearsal.py.
 """
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -1,7 +1,5 @@
 """The egress check, which refuses only what would stop the instances."""
 
-from __future__ import annotations
-
 import io
 import socket
 

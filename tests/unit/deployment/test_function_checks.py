@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/api/findings.py.
 """
 
-from __future__ import annotations
-
 import io
 import json
 

@@ -1,7 +1,5 @@
 """What a first deployment finds out before instances launch. The lab's deployments run it for real."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 from unittest.mock import MagicMock, Mock

@@ -1,7 +1,5 @@
 """Fixtures of the etcd client's tests."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import timedelta
 

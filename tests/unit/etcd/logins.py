@@ -1,7 +1,5 @@
 """A user, and etcd's responses to logins and to requests that need one."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.etcd.login import User
 from tests.support.scripted_server import http, ok
 from tests.unit.etcd import recorded

@@ -1,7 +1,5 @@
 """Recorded responses of etcd 3.4.23 and 3.5.1. The cluster has the voters n1 to n3, and in some the learner n4."""
 
-from __future__ import annotations
-
 CLUSTER_ID = 3771661650538074351
 N1 = 6970995550812105625
 N2 = 7184023966002173447

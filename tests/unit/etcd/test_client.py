@@ -1,7 +1,5 @@
 """How the client detects a member's version, and how it uses connections."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.etcd.client import EtcdClient

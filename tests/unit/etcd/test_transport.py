@@ -1,7 +1,5 @@
 """Slow, broken and foreign servers: each call returns in time, with an error that says what was wrong."""
 
-from __future__ import annotations
-
 import json
 import socket
 import struct

@@ -1,7 +1,5 @@
 """TLS: which servers the client trusts, and what its errors say."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

@@ -1,7 +1,5 @@
 """Reading and changing members through the v2 API."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.core.errors import EtcdError

@@ -1,7 +1,5 @@
 """Reading a member through the v3 API, with the responses of real etcd."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.etcd.client import EtcdClient

@@ -1,7 +1,5 @@
 """Changes: what is sent, and what the answers of each version mean."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """What a member reports about its database and about etcd's alarms."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

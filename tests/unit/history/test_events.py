@@ -1,7 +1,5 @@
 """How changes are grouped, and which keys can be restored."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.history.events import Change, Event, Kind, Value, batches, changed_keys, runs
 
 

@@ -1,7 +1,5 @@
 """Reading many values from a scripted server. tests/contract/repair/test_restore_keys.py has real etcd."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The lab's client writes where etcd's own client would."""
 
-from __future__ import annotations
-
 import json
 import socket
 import threading

@@ -1,7 +1,5 @@
 """The measurements of make clients, and the recipes that it reads from the manual."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """Members that only the controller cannot reach, for example after a change to a subnet's network ACL."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

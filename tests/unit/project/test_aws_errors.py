@@ -1,7 +1,5 @@
 """Each error of AWS that the shipped code expects has a source. Otherwise only the lab would say that it exists."""
 
-from __future__ import annotations
-
 import ast
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """The benchmark's table, and which script it agrees to run."""
 
-from __future__ import annotations
-
 import argparse
 import math
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests reach this machine and nothing else. These tests connect only to their own servers, even if the guard fails."""
 
-from __future__ import annotations
-
 import socket
 from ipaddress import ip_network
 

@@ -1,7 +1,5 @@
 """The list of etcd's releases, and what both the command and the controller know about them."""
 
-from __future__ import annotations
-
 import re
 from datetime import date
 

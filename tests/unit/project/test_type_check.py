@@ -1,7 +1,5 @@
 """mypy reads only the parts of aws_cdk that pyproject.toml lists. It would accept any use of another one."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 

@@ -1,7 +1,5 @@
 """How the repair function plans to free space. tests/contract/repair/test_function.py has real etcd."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

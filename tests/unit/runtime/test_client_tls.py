@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/core/access/secret_fields.py.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import tempfile

@@ -1,7 +1,5 @@
 """The clock, the clients and the session that the functions use."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import MagicMock, Mock
 

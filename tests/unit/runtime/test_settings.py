@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/api/settings.py and lambda_src/etcd_aws_cluster/core/facts/policy.py.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

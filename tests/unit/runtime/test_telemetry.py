@@ -1,7 +1,5 @@
 """How metrics and errors reach the log."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

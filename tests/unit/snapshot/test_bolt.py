@@ -1,7 +1,5 @@
 """Writing and reading bbolt files. test_mvcc.py reads damaged ones."""
 
-from __future__ import annotations
-
 import tempfile
 
 import pytest

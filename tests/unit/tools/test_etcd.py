@@ -1,7 +1,5 @@
 """The release's archive is what a machine with a way to it gets, and only the very one."""
 
-from __future__ import annotations
-
 import hashlib
 import http.server
 import io

@@ -1,7 +1,5 @@
 """Finds the TTLs of the leases in a run's changes. A watch event has only the lease's ID."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Generator, Mapping
 from contextlib import closing
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Keeps the watch that reads the changes from overloading a member."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, NamedTuple

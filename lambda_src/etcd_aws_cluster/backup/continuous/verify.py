@@ -1,7 +1,5 @@
 """Verifies that each new full snapshot equals the one before it plus the changes between them, key by key."""
 
-from __future__ import annotations
-
 import hashlib
 import itertools
 import time

@@ -1,7 +1,5 @@
 """Keeps the cluster's DNS records up to date (docs/client-recipes.md#dns-names)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ Until that snapshot exists, the newest backup has the replaced data, and an auto
 cluster. The backup schedule also notices a new cluster, but much later if the database is large or the interval fixed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

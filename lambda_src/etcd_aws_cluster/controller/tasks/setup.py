@@ -3,8 +3,6 @@
 The status function shows the report, and ``etcd-aws restore`` and ``start`` wait for it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import NamedTuple

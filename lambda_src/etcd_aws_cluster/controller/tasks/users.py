@@ -1,7 +1,5 @@
 """Syncs etcd's users and roles with the stack's clients, and makes sure the functions can log in (docs/users.md)."""
 
-from __future__ import annotations
-
 import math
 import ssl
 from collections.abc import Callable, Collection, Sequence

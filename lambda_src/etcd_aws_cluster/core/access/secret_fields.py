@@ -15,7 +15,7 @@ def parse_fields(text: str) -> dict[str, Any] | None:
     """
     try:
         fields = json.loads(text.removeprefix(_BYTE_ORDER_MARK))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None  # drop the error, because it could reveal part of the secret
     if not isinstance(fields, dict):
         return None

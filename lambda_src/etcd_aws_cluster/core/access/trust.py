@@ -1,7 +1,5 @@
 """Checks the trust policy of the members' IAM role."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

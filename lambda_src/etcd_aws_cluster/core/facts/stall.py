@@ -29,5 +29,5 @@ class Stall(NamedTuple):
         """Return the stall among the entries of ``last-run``; None if there is none, or it is invalid."""
         try:
             return cls(*(int(numbers[key]) for key in _KEYS))
-        except (KeyError, ValueError, OverflowError):
+        except KeyError, ValueError, OverflowError:
             return None

@@ -1,7 +1,5 @@
 """Which changes of real etcd the continuous backup stores in the lab's S3."""
 
-from __future__ import annotations
-
 import math
 from contextlib import suppress
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """The limits that keep the continuous backup's watch from overloading real etcd."""
 
-from __future__ import annotations
-
 from unittest.mock import Mock
 
 import pytest

@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/buckets/revision_numbers.py.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

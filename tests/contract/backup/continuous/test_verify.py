@@ -1,7 +1,5 @@
 """The verification of the continuous backup, with real etcd and the lab's S3."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import pytest

@@ -1,7 +1,5 @@
 """Compares our list of etcd's flags, and our rules for their values, with the real etcd binaries."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from contextlib import closing

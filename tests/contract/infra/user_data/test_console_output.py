@@ -3,8 +3,6 @@
 tests/images/test_arm64_console.py checks that the unit can write them to a real console.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What keeps Auto Scaling from terminating instances, and late reads of the group's size."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 from unittest.mock import Mock

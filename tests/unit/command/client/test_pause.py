@@ -1,7 +1,5 @@
 """The duration of a pause, as people type it, and when ``resume`` waits for a pause."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """``etcd-aws list``."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """``etcd-aws completion``, with a real shell."""
 
-from __future__ import annotations
-
 import subprocess
 
 from etcd_aws.__main__ import main

@@ -1,7 +1,5 @@
 """What ``etcd-aws pause`` refuses before it calls AWS. The rest is tested in the lab."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws.__main__ import main

@@ -1,7 +1,5 @@
 """Which voters have a DNS name, and when the controller calls Route 53."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.aws.route53 import wanted_records

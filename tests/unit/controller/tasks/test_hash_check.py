@@ -1,7 +1,5 @@
 """When the controller compares the members' data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import DataHash

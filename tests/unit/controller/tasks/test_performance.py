@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/controller/tasks/member_metrics.py.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """The decisions of core/rules/corruption.py. A case is a sentence, a view, and the whole decision."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import zip_longest
 

@@ -1,7 +1,5 @@
 """The decisions of core/rules/defragmentation.py. A case is a sentence, a view, and the whole decision."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.builders import a_record, a_view, an_instance, mid

@@ -1,7 +1,5 @@
 """The decisions of core/rules/defragmentation_memory.py. A case is a sentence, a view, and the whole decision."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.core.facts.model import MemberMetrics
 from tests.unit.core.decisions.views import MIB, fragmented
 

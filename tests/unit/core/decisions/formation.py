@@ -2,8 +2,6 @@
 
 # ruff: noqa: E501 - each decision is one line
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from etcd_aws_cluster.core.facts.model import ClusterId, MemberStatus, Transition

@@ -1,7 +1,5 @@
 """The decisions of core/rules/leaving.py. A case is a sentence, a view, and the whole decision."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.builders import POLICY, a_member, a_record, a_recorded, a_view, an_instance, statuses_of

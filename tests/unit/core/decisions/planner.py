@@ -2,8 +2,6 @@
 
 # ruff: noqa: E501 - each decision is one line
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.builders import SAVING, a_record, a_view, iid, statuses_of

@@ -1,7 +1,5 @@
 """Instances, members and URLs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The arithmetic, against the tables of etcd's FAQ and of peers' worked examples."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Which releases of etcd have bugs that the controller can trigger."""
 
-from __future__ import annotations
-
 from etcd_aws_cluster.core.facts.releases import SAFE_SINCE, can_corrupt_data
 
 

@@ -1,7 +1,5 @@
 """Which starts of a member count as restarts, and how the record keeps them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import patch

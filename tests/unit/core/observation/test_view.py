@@ -1,7 +1,5 @@
 """Which members to query, what their answers prove, and on which instances the members are."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -3,8 +3,6 @@
 The table of single decisions is tests/unit/core/decisions/defragmentation.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.core.facts.model import MemberId

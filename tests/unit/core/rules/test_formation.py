@@ -5,8 +5,6 @@ The table of single decisions is tests/unit/core/decisions/formation.py.
 Also tests lambda_src/etcd_aws_cluster/core/facts/hosts.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.core.facts.model import Transition

@@ -5,8 +5,6 @@ The table of single decisions is tests/unit/core/decisions/joining.py.
 Also tests lambda_src/etcd_aws_cluster/core/rules/hooks.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.core.facts.model import Result, Transition

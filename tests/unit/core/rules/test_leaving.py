@@ -7,8 +7,6 @@ Also tests lambda_src/etcd_aws_cluster/core/rules/removal.py.
 Also tests lambda_src/etcd_aws_cluster/core/rules/waiting.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.builders import decide

@@ -1,7 +1,5 @@
 """A cluster that has lost all its instances is recovered automatically, if that is enabled."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """What the record contains."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A member can report any name and client URLs, for example after an attack on its host."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

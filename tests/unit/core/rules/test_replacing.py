@@ -3,8 +3,6 @@
 The table of single decisions is tests/unit/core/decisions/replacing.py.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.builders import decide

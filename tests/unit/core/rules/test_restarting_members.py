@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/status/restarts.py.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import Mock, patch

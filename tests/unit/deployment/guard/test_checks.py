@@ -1,7 +1,5 @@
 """When a deployment is refused, with the shipped adapter and the lab's model of Auto Scaling."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import asdict, dataclass, field, replace
 from typing import NoReturn

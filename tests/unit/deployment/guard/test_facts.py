@@ -1,7 +1,5 @@
 """How the guard finds out whether a member is healthy and whether the signer is broken."""
 
-from __future__ import annotations
-
 import pytest
 from botocore.exceptions import ConnectTimeoutError
 

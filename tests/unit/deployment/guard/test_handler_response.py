@@ -3,8 +3,6 @@
 Also tests lambda_src/etcd_aws_cluster/aws/custom_resource.py.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Which settings a running cluster can be given in one deployment, as tables."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The commands that ``etcd-aws init`` prints for the deployment."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The answers to the prompts of ``etcd-aws init`` are validated, and equivalent to its options."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from etcd_aws.__main__ import main

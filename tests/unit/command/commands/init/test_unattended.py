@@ -1,7 +1,5 @@
 """What ``etcd-aws init`` recommends for a cluster that runs unattended, without credentials."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

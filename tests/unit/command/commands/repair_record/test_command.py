@@ -1,7 +1,5 @@
 """Which record ``etcd-aws repair-record`` writes. The rest is tested in the lab."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The first step that the status advises for the alarm QuorumLost."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws_cluster.api.symptoms import Symptom

@@ -1,7 +1,5 @@
 """Which buckets ``etcd-aws template`` refuses for a stack's files."""
 
-from __future__ import annotations
-
 import io
 from typing import Any
 

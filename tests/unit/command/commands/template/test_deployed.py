@@ -1,7 +1,5 @@
 """``etcd-aws template`` updates only a stack that it has created."""
 
-from __future__ import annotations
-
 import pytest
 
 from etcd_aws.commands.template.deployed import Deployed

@@ -1,7 +1,5 @@
 """The AWS CLI commands that ``etcd-aws template`` prints."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The image, the zones and the subnets that ``etcd-aws template`` chooses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest
