@@ -1,6 +1,7 @@
 """A cluster that had data never starts empty unasked, whoever raises the group's size.
 
 Also tests lambda_src/etcd_aws_cluster/core/rules/unrecorded.py.
+Also tests lambda_src/etcd_aws_cluster/core/observation/possible_members.py.
 """
 
 from dataclasses import replace
