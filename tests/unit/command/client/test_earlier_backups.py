@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from etcd_aws.client.backups import BackupClient
 from etcd_aws.client.clusters import not_found_message
 from etcd_aws.client.earlier_backups import (
     EXPLAIN_DESTROYED_CLUSTER,
@@ -13,6 +14,7 @@ from etcd_aws.client.earlier_backups import (
     mention_earlier_buckets,
 )
 from etcd_aws.client.status import parse_status
+from etcd_aws.errors import NotFoundError
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.statuses import status
 from tests.world import formed
@@ -29,6 +31,8 @@ def region(buckets, *, denied=()):
     def respond(operation, request):
         if operation.name in denied:
             raise aws_error("AccessDeniedException", 400)
+        if operation.name == "Invoke":
+            raise aws_error("ResourceNotFoundException", 404)
         if operation.name == "GetResources":
             assert request["TagFilters"][0]["Key"] == "etcd-aws-cluster-snapshots"
             return {"ResourceTagMappingList": [{"ResourceARN": f"arn:aws:s3:::{name}"} for name in buckets]}
@@ -72,6 +76,7 @@ def new_cluster(**changes):
     response = status(formed(3))
     response["group"] = {"created_at": response["observed_at"]}
     response["backup"] = {"bucket": "own"}
+    response["size"] = 3
     return parse_status(response | changes)
 
 
@@ -94,6 +99,16 @@ def test_a_list_names_earlier_buckets_and_their_named_snapshots_but_offers_no_re
     assert re.findall(r"earlier bucket, (\w+)", text) == ["plain", "old"]
     assert re.findall("aws s3 ls .*", text) == ["aws s3 ls s3://old/named/orders/"]
     assert "etcd-aws restore" not in text
+
+
+@pytest.mark.parametrize(("buckets", "expected"), [({"old": 1}, "earlier bucket, old,"), ({}, "has no backups")])
+def test_the_bucket_of_an_attached_group_is_found_after_its_stack_was_deleted(buckets, expected):
+    with pytest.raises(NotFoundError, match=expected):
+        BackupClient(region(buckets), "orders").take("on request")
+
+
+def test_a_group_that_is_attached_again_is_offered_no_restore():
+    assert describe_predecessor(region({"old": 1}), new_cluster(size=None)) is None
 
 
 def test_the_first_cluster_of_its_name_has_no_notice():
