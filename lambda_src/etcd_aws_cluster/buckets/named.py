@@ -62,7 +62,7 @@ class NamedSnapshots:
         return earlier_names(self._manual_snapshots_to_search(), self._backups.own_metadata)
 
     def uncopied(self, names: Sequence[EarlierName]) -> Sequence[EarlierName]:
-        """Return those of these names whose snapshots have never had a copy."""
+        """Return the names whose snapshots have never had a copy."""
         keys = used_keys(self._list_versions()) if names else set()
         return [earlier for earlier in names if earlier.key not in keys]
 
