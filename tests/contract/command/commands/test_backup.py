@@ -70,7 +70,8 @@ def export(monkeypatch, tmp_path):
     def run(content, key="last.db", at=None):
         stored = stack.add("orders", key, content, {"owner": "orders"})
         path = tmp_path / f"export-{stored.version}.db"
-        backup.run(stack, Namespace(cluster="orders", out=path, at=at, list=False, output="json", clock=SYSTEM_CLOCK))
+        options = {"out": path, "at": at, "list": False, "delete": None, "output": "json"}
+        backup.run(stack, Namespace(cluster="orders", clock=SYSTEM_CLOCK, **options))
         return path.read_bytes()
 
     return run
