@@ -17,6 +17,17 @@ from etcd_aws_agent.render import MEMBER_CN
 
 HOUR_S = 3600.0
 _SERVER_AND_CLIENT = (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
+_CA_KEY_USAGE = x509.KeyUsage(
+    digital_signature=True,
+    key_cert_sign=True,
+    crl_sign=True,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    encipher_only=False,
+    decipher_only=False,
+)
 
 
 def new_key() -> ec.EllipticCurvePrivateKey:
@@ -41,7 +52,11 @@ class Authority:
         issuer = self.root or self
         builder = _builder(_name(self.name), _name(issuer.name), self.key.public_key(), -HOUR_S, 1000 * HOUR_S)
         builder = builder.add_extension(x509.BasicConstraints(ca=True, path_length=None), critical=True)
-        return _pem(builder.sign(issuer.key, hashes.SHA256()))
+        builder = builder.add_extension(_CA_KEY_USAGE, critical=True)
+        builder = builder.add_extension(
+            x509.SubjectKeyIdentifier.from_public_key(self.key.public_key()), critical=False
+        )
+        return _sign(builder, issuer.key)
 
     def issue(
         self,
@@ -61,7 +76,7 @@ class Authority:
         if names:
             builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage(list(usages)), critical=False)
-        return _pem(builder.sign(self.key, hashes.SHA256()))
+        return _sign(builder, self.key)
 
     def sign_request(self, csr_pem: str, addresses: Sequence[str], **validity: float) -> str:
         """Return a member's certificate for the key in a certificate request."""
@@ -76,7 +91,10 @@ def key_pem(key: ec.EllipticCurvePrivateKey) -> str:
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
 
 
-def _pem(certificate: x509.Certificate) -> str:
+def _sign(builder: x509.CertificateBuilder, key: ec.EllipticCurvePrivateKey) -> str:
+    """Return the certificate in PEM format. Python's clients refuse one that does not identify its issuer's key."""
+    issuer_key = x509.AuthorityKeyIdentifier.from_issuer_public_key(key.public_key())
+    certificate = builder.add_extension(issuer_key, critical=False).sign(key, hashes.SHA256())
     return certificate.public_bytes(Encoding.PEM).decode()
 
 

@@ -51,7 +51,6 @@ class Member:
     def context(self, *, with_certificate: bool = True) -> ssl.SSLContext:
         pki = Path(self.host.env["ETCD_PKI_DIR"])
         context = ssl.create_default_context(cafile=str(pki / "ca.crt"))
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if with_certificate:
             context.load_cert_chain(pki / f"{self.shown}.crt", pki / f"{self.shown}.key")
         return context
