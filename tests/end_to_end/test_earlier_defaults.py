@@ -44,7 +44,7 @@ def lab(tmp_path_factory, release):
 
 
 def state_of(lab):
-    """Return what no upgrade may change: the instances, etcd's release, its users and its authentication."""
+    """Return the instances, and what no upgrade may change: etcd's release, its users and its authentication."""
     statuses = json.loads(lab.etcdctl.run("endpoint", "status", "--write-out=json"))
     versions = {status["Status"]["version"] for status in statuses}
     return lab.instances(), versions, lab.etcdctl.run("user", "list"), lab.etcdctl.run("auth", "status")
@@ -82,13 +82,15 @@ def test_a_stopped_cluster_is_refused(lab, release):
 
 
 def test_with_the_printed_settings_it_is_upgraded_under_writes_and_goes_back(lab, release):
-    before = state_of(lab)
+    instances, *before = state_of(lab)
 
     with Clients(lab.client_urls, lab.tls) as clients:
         lab.deploy(OWN_SETTINGS | PRINTED)
         lab.run_now(SETTLE_S)
         assert stack_version(lab) == VERSION
-        assert state_of(lab) == before
+        new_instances, *upgraded = state_of(lab)
+        assert upgraded == before
+        assert new_instances.keys().isdisjoint(instances)  # this release changes the hosts
 
         lab.use_sources(release)
         lab.deploy(OWN_SETTINGS | {"etcd:etcd_version": PRINTED["etcd:etcd_version"]})
@@ -96,7 +98,8 @@ def test_with_the_printed_settings_it_is_upgraded_under_writes_and_goes_back(lab
 
     assert clients.problems() == []
     assert stack_version(lab) != VERSION
-    assert state_of(lab) == before
+    _, *after = state_of(lab)
+    assert after == before
 
 
 def test_the_cluster_reaches_the_new_defaults_step_by_step(lab):
