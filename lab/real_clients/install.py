@@ -17,7 +17,9 @@ from tools.etcd import go_program, run_tool
 
 SOURCES: Final = Path(__file__).parent
 _FOLDER: Final = (CACHE / "clients").resolve()
-_CONDA_PACKAGES: Final = ("kubernetes-server=1.34.3", "coredns=1.8.4", "postgresql=17", "traefik=3.7", "awscli=2", "jq")
+# Later releases of Kubernetes, CoreDNS and Traefik cannot be installed with micromamba yet.
+_CONDA_PACKAGES: Final = ("kubernetes-server=1.34.3", "coredns=1.8.4", "postgresql=18", "traefik=3.7", "awscli=2", "jq")
+# The Lua client stands in for APISIX, whose LuaJIT implements Lua 5.1.
 _DEBIAN_PACKAGES: Final = ("lua5.1", "lua-cjson", "lua-socket", "lua-sec")
 
 
