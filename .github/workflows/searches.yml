@@ -21,14 +21,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
       - uses: ./.github/actions/set-up
       - run: make explore 2>&1 | tee explore.log
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: explore
           path: explore.log
@@ -50,7 +50,7 @@ jobs:
       SEEDS: 20
       OPTIONS: ${{ matrix.options }}
     steps:
-      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0 # some tests read earlier releases
           persist-credentials: false
@@ -63,7 +63,7 @@ jobs:
         if: failure() || cancelled()
         run: sudo tar --create --gzip --ignore-failed-read --file failed-seeds.tar.gz torture.log .cache/torture/failed
       - if: failure() || cancelled()
-        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: torture-${{ matrix.kind }}
           path: failed-seeds.tar.gz

@@ -5,7 +5,7 @@ description: Installs and permits what the lab needs on GitHub's Ubuntu.
 runs:
   using: composite
   steps:
-    - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+    - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       with:
         # Some labs run the functions on the first. The last one is the default.
         python-version: |
