@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qs
 from xml.etree import ElementTree as ET
 
-from ministack import app
 from ministack.core import iam_actions, iam_evaluator
 from ministack.core.responses import get_account_id
 from ministack.services import iam
@@ -35,19 +34,11 @@ def install(group_of: Callable[[str], str], recorder: Recorder) -> None:
         group_of: the name of an instance's Auto Scaling group; empty if it has none.
         recorder: gets each call that was checked.
     """
-    pin = iam_evaluator.pin_request_origin
-
-    def pin_as_tls(source_ip: str, secure_transport: bool) -> None:  # noqa: ARG001, FBT001  # MiniStack's signature
-        pin(source_ip, True)  # noqa: FBT003
-
-    iam_evaluator.pin_request_origin = pin_as_tls
-    app.pin_request_origin = pin_as_tls
     iam_actions.extract_resource_arn = _with_resources(iam_actions.extract_resource_arn, group_of)
     iam_actions.request_tag_context = _with_conditions(iam_actions.request_tag_context)
-    iam_evaluator._resolve_condition_key = _with_role(iam_evaluator._resolve_condition_key)  # noqa: SLF001
+    iam_evaluator._resolve_condition_key = _with_tls(_with_role(iam_evaluator._resolve_condition_key))  # noqa: SLF001
     iam_evaluator._permissions_boundary = _with_guardrail(iam_evaluator._permissions_boundary)  # noqa: SLF001
     iam_evaluator.enforce = _checking_each(iam_evaluator.enforce, recorder)
-    pin("127.0.0.1", True)  # noqa: FBT003
 
 
 def _with_resources(name_resource: Callable[..., str], group_of: Callable[[str], str]) -> Callable[..., str]:
@@ -85,6 +76,17 @@ def _with_resources(name_resource: Callable[..., str], group_of: Callable[[str],
         return arn
 
     return resource
+
+
+def _with_tls(resolve: Callable[[str, Any], Any]) -> Callable[[str, Any], Any]:
+    """Resolve ``aws:SecureTransport`` to true, also for the calls that MiniStack's services make to each other."""
+
+    def resolved(key: str, context: Any) -> Any:  # noqa: ANN401  # MiniStack's
+        if key.lower() == "aws:securetransport":
+            return "true"
+        return resolve(key, context)
+
+    return resolved
 
 
 def _with_role(resolve: Callable[[str, Any], Any]) -> Callable[[str, Any], Any]:

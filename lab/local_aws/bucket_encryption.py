@@ -2,37 +2,18 @@
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
-from collections.abc import Callable
-from typing import Any, Final
+from typing import Any
 from xml.etree import ElementTree as ET
 
 from ministack.services import s3
 from ministack.services.cloudformation import provisioners
 
-_ALGORITHM_HEADER: Final = "x-amz-server-side-encryption"
-_KEY_HEADER: Final = "x-amz-server-side-encryption-aws-kms-key-id"
-
 
 def install() -> None:
-    """Put the properties into MiniStack's CloudFormation, and AWS's managed key into its S3."""
+    """Put the properties into MiniStack's CloudFormation."""
     configuration = ("BucketEncryption", _as_xml, s3._put_bucket_encryption, s3._delete_bucket_encryption)
     tags = ("Tags", _tags_as_xml, s3._put_bucket_tagging, s3._delete_bucket_tagging)
     provisioners._S3_BUCKET_CONFIGURATIONS += (configuration, tags)
-    s3._resolve_sse_write_headers = _with_managed_key(s3._resolve_sse_write_headers)
-
-
-def _with_managed_key(resolve: Callable[..., object]) -> Callable[..., object]:
-    """Use AWS's key if an upload requests KMS without naming a key, as CDK's uploads do. MiniStack would refuse them.
-
-    https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html
-    """
-
-    def resolve_encryption(headers: dict[str, str], bucket: str) -> object:
-        if headers.get(_ALGORITHM_HEADER) == "aws:kms" and not headers.get(_KEY_HEADER):
-            headers = headers | {_KEY_HEADER: "alias/aws/s3"}
-        return resolve(headers, bucket)
-
-    return resolve_encryption
 
 
 def _tags_as_xml(tags: list[dict[str, str]]) -> bytes:

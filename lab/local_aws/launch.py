@@ -77,7 +77,6 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
         cloudformation,
         downloads,
         ec2_api,
-        error_types,
         event_pages,
         exports,
         failed_cleanups,
@@ -155,7 +154,6 @@ def assemble(metadata_port: int) -> Control:  # noqa: PLR0915  # one statement f
     principals.install()
     runtimes.install()
     shared_code.install()
-    error_types.install()
     stack_updates.install()
     failed_cleanups.install()
     failed_stacks.install()

@@ -4,10 +4,10 @@ import importlib
 import importlib.metadata
 from typing import Final
 
-VERSION: Final = "1.5.33"
+VERSION: Final = "1.6.4"
 
 _NAMES: Final[dict[str, tuple[str, ...]]] = {
-    "ministack.app": ("main", "pin_request_origin", "AUTH", "SERVICE_HANDLERS"),
+    "ministack.app": ("main", "AUTH", "SERVICE_HANDLERS"),
     "ministack.core.iam_actions": (
         "SERVICE_TO_IAM_NAMESPACE",
         "extract_iam_action",
@@ -19,10 +19,10 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "EvalContext",
         "_gather_role_policies",
         "_permissions_boundary",
+        "_resolve_condition_key",
         "enforce",
         "evaluate_resource_policy",
         "parse_policy_document",
-        "pin_request_origin",
         "resolve_principal",
     ),
     "ministack.core.lambda_runtime": (
@@ -78,7 +78,6 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "_acquire_execution_slot",
         "_add_permission",
         "_emit_lambda_logs",
-        "_execute_function_warm",
         "_functions",
         "_get_account_settings",
         "_update_config",
@@ -87,28 +86,28 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
     "ministack.services.s3": (
         "_bucket_versioning",
         "_buckets",
-        "_complete_multipart_upload",
         "_copy_object",
-        "_create_multipart_upload",
         "_delete_bucket_encryption",
         "_delete_bucket_tagging",
         "_error",
         "_get_object",
         "_head_object",
-        "_maybe_replicate",
-        "_multipart_uploads",
-        "_object_tags",
         "_object_versions",
         "_parse_range",
         "_put_bucket_encryption",
         "_put_bucket_tagging",
         "_qp",
-        "_resolve_sse_write_headers",
         "_upload_part_copy",
     ),
     "ministack.services.secretsmanager": ("_put_secret_value", "_resolve", "_resource_policies", "_secrets"),
     "ministack.services.sns": ("_topics",),
-    "ministack.services.ssm": ("_parameters", "_put_parameter", "_reserved_name_error", "_select_parameter"),
+    "ministack.services.ssm": (
+        "_lookup_parameter",
+        "_parameters",
+        "_put_parameter",
+        "_reserved_name_error",
+        "_select_parameter",
+    ),
     "ministack.services.sts": ("_sessions", "register_session"),
     "ministack.services.cloudformation.provisioners": (
         "_REPLACING_PROPERTIES",

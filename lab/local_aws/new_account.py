@@ -239,7 +239,8 @@ def _without_downgrade(put: Callable[..., Any]) -> Callable[..., Any]:
     """Refuse to make an advanced parameter a standard one, in the words that users have reported."""
 
     def checked(request: dict[str, Any], *more: Any, **options: Any) -> object:
-        was_advanced = (ssm._parameters.get(request.get("Name")) or {}).get("Tier") == "Advanced"
+        _, parameter = ssm._lookup_parameter(request.get("Name"))
+        was_advanced = parameter is not None and parameter["Tier"] == "Advanced"
         if was_advanced and request.get("Overwrite") and request.get("Tier") == "Standard":
             return error_response_json("ValidationException", "This parameter uses the advanced-parameter tier.", 400)
         return put(request, *more, **options)
