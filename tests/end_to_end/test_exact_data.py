@@ -145,8 +145,8 @@ def test_a_clone_has_the_writes_from_before_the_command(lab, terminal):
 
 def test_a_move_loses_no_write(lab, terminal):
     with Client(lab, new_keys("/moved/")).writing() as client:
-        rehearsal, stop, copy = (step.strip() for step in commands_of("migrate.md", "Move to a new cluster"))
-        assert "other will have the data of" in terminal.run(f"! {rehearsal}")  # without a terminal, nobody agrees
+        trial_copy, stop, copy = (step.strip() for step in commands_of("migrate.md", "Move to a new cluster"))
+        assert "other will have the data of" in terminal.run(f"! {trial_copy}")  # without a terminal, nobody agrees
         client.wait_for_writes(10)
 
         terminal.run(f"{stop} --yes")

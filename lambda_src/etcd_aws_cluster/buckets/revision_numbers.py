@@ -13,7 +13,7 @@ from .metadata import SnapshotInfo
 
 
 def since_empty_start(newest_first: Iterable[SnapshotInfo]) -> Iterator[SnapshotInfo]:
-    """Yield snapshots back to those of the last cluster that started empty."""
+    """Yield snapshots, and stop after the last cluster that started empty."""
     first_cluster = None
     for info in newest_first:
         if first_cluster not in {None, info.cluster}:
