@@ -67,24 +67,18 @@ def mention_earlier_buckets(session: Session, cluster: str, bucket_in_use: Calla
     return "\n".join([*lines, f"To use such a bucket: {EXPLAIN_DESTROYED_CLUSTER}"])
 
 
-def explain_missing_backups(session: Session, cluster: str) -> str:
-    """Return why a cluster has no backup function. An attached group outlives its stack, and so does the bucket."""
-    if earlier := mention_earlier_buckets(session, cluster, bucket_in_use=lambda: ""):
-        return f"its stack was deleted, or has etcd:backup_interval_min=0.\n{earlier}"
-    return "the cluster has no backups. To get them, remove etcd:backup_interval_min=0 and deploy"
-
-
 def describe_predecessor(session: Session, status: Status, name: str | None = None) -> str | None:
     """Return where the data of a deleted cluster with the same name is. Only a cluster's first day has this notice."""
     if status.group is None or status.resumed_at or not status.service.has_quorum:
-        return None
-    if not status.has_own_group:  # an attached group keeps its data when its stack is deleted
         return None
     created_at = status.group["created_at"]
     if datetime.fromisoformat(status.observed_at) - datetime.fromisoformat(created_at) > _NEW_GROUP_AGE:
         return None
 
     own_bucket = status.backup.get("bucket") if status.backup else None
+    if not status.has_own_group:  # an attached group may have kept its data, so no restore is offered
+        return mention_earlier_buckets(session, status.cluster, lambda: own_bucket or "")
+
     advice = describe_earlier_backups(session, status.cluster, bucket_in_use=own_bucket, name=name)
     if advice is None and status.has_restarted_empty:
         advice = f"If it replaces a deleted cluster, restore that cluster's backups: {EXPLAIN_DESTROYED_CLUSTER}"

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from etcd_aws.client.backups import BackupClient
+from etcd_aws.__main__ import main
 from etcd_aws.client.clusters import not_found_message
 from etcd_aws.client.earlier_backups import (
     EXPLAIN_DESTROYED_CLUSTER,
@@ -14,7 +14,6 @@ from etcd_aws.client.earlier_backups import (
     mention_earlier_buckets,
 )
 from etcd_aws.client.status import parse_status
-from etcd_aws.errors import NotFoundError
 from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.statuses import status
 from tests.world import formed
@@ -25,8 +24,8 @@ def _no_earlier_buckets():
     """Overrides the fixture that hides all buckets."""
 
 
-def region(buckets, *, denied=()):
-    """Return a session without groups or parameters. Each bucket has the day of its snapshot, or an error's code."""
+def region(buckets, *, denied=(), has_group=False):
+    """Return a session without functions or stacks. Each bucket has the day of its snapshot, or an error's code."""
 
     def respond(operation, request):
         if operation.name in denied:
@@ -36,6 +35,14 @@ def region(buckets, *, denied=()):
         if operation.name == "GetResources":
             assert request["TagFilters"][0]["Key"] == "etcd-aws-cluster-snapshots"
             return {"ResourceTagMappingList": [{"ResourceARN": f"arn:aws:s3:::{name}"} for name in buckets]}
+        if operation.name == "GetParameterHistory":
+            raise aws_error("ParameterNotFound", 400)
+        if operation.name == "DescribeStacks":
+            raise aws_error("ValidationError", 400, "The stack does not exist")
+        if operation.name == "DescribeAutoScalingGroups" and has_group:
+            return {"AutoScalingGroups": [{"AutoScalingGroupName": "orders"}]}
+        if operation.name == "DescribeParameters" and has_group:
+            return {"Parameters": [{"Name": "/etcd-aws-cluster/orders/record"}]}
         if operation.name != "ListObjectsV2":
             return {"AutoScalingGroups": [], "Parameters": []}
 
@@ -101,14 +108,24 @@ def test_a_list_names_earlier_buckets_and_their_named_snapshots_but_offers_no_re
     assert "etcd-aws restore" not in text
 
 
-@pytest.mark.parametrize(("buckets", "expected"), [({"old": 1}, "earlier bucket, old,"), ({}, "has no backups")])
-def test_the_bucket_of_an_attached_group_is_found_after_its_stack_was_deleted(buckets, expected):
-    with pytest.raises(NotFoundError, match=expected):
-        BackupClient(region(buckets), "orders").take("on request")
+@pytest.mark.parametrize("buckets", [{"old": 1}, {}])
+@pytest.mark.parametrize("line", ["backup", "backup --list", "status", "restore --yes", "restore-keys --prefix /app/"])
+def test_the_bucket_of_an_attached_group_is_found_after_its_stack_was_deleted(monkeypatch, capsys, line, buckets):
+    monkeypatch.setattr("etcd_aws.cli.create_session", lambda **_: region(buckets, has_group=True))
+    command, *options = line.split()
+
+    assert main([command, "orders", *options]) == 2
+
+    message = capsys.readouterr().err
+    assert "the stack was deleted" in message
+    assert ("earlier bucket, old," in message) == bool(buckets)
 
 
-def test_a_group_that_is_attached_again_is_offered_no_restore():
-    assert describe_predecessor(region({"old": 1}), new_cluster(size=None)) is None
+def test_a_new_attached_group_is_shown_the_earlier_bucket_but_offered_no_restore():
+    text = describe_predecessor(region({"old": 1, "own": 2}), new_cluster(size=None))
+
+    assert re.findall(r"earlier bucket, (\w+)", text) == ["old"]
+    assert not offered(text)
 
 
 def test_the_first_cluster_of_its_name_has_no_notice():
