@@ -6,11 +6,11 @@ import json
 import os
 import time
 from dataclasses import asdict, dataclass, field
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from etcd_aws_cluster.api.parameters import Parameter
+from etcd_aws_cluster.api.parameters import MAX_DISCARD, Parameter, timed_request
 from lab.clients import Clients
 from lab.history import History, Read, Restore, Seen, Write, foreign_clusters, lost_writes, some
 from lab.paths import LabError, etcd_version
@@ -242,17 +242,16 @@ class Trial:
 
     def _remove_last_cluster(self) -> None:
         """Terminate the last seed's cluster and discard its data. It may have no quorum."""
-        self._discard(timedelta(hours=1))
+        self._discard()
         self._set_capacity(0)
         self._lab.wait_for(lambda: not self._lab.instances(), _EMPTY_S, "the last seed's instances to be gone")
-        self._discard(timedelta(0))
 
-    def _discard(self, lasts: timedelta) -> None:
-        """Do what ``etcd-aws discard`` does, but valid for this long."""
-        until = (datetime.fromtimestamp(time.time(), UTC) + lasts).isoformat(timespec="seconds")
+    def _discard(self) -> None:
+        """Do what ``etcd-aws discard`` does. That lets the next cluster start empty, and does not apply to its data."""
+        until = datetime.fromtimestamp(time.time(), UTC) + MAX_DISCARD
         self._lab.client("ssm").put_parameter(
             Name=Parameter.DISCARD.of(self._lab.state.cluster),
-            Value=json.dumps({"until": until, "reason": "the next seed"}),
+            Value=timed_request(until, "the next seed"),
             Type="String",
             Overwrite=True,
         )
