@@ -1,6 +1,7 @@
 """What MiniStack lacks to check IAM policies, where the lab enforces them."""
 
 import json
+import os
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qs
@@ -38,7 +39,7 @@ def install(group_of: Callable[[str], str], recorder: Recorder) -> None:
     iam_actions.request_tag_context = _with_conditions(iam_actions.request_tag_context)
     iam_evaluator._resolve_condition_key = _with_tls(_with_role(iam_evaluator._resolve_condition_key))  # noqa: SLF001
     iam_evaluator._permissions_boundary = _with_guardrail(iam_evaluator._permissions_boundary)  # noqa: SLF001
-    iam_evaluator.enforce = _checking_each(iam_evaluator.enforce, recorder)
+    iam_evaluator.enforce = _checking_each(_sparing_root(iam_evaluator.enforce), recorder)
 
 
 def _with_resources(name_resource: Callable[..., str], group_of: Callable[[str], str]) -> Callable[..., str]:
@@ -142,6 +143,19 @@ def _changes(body: bytes) -> Iterator[dict[str, str]]:
             "NormalizedRecordNames": change.findtext(f"{record}Name", "").removesuffix(".").lower(),
             "RecordTypes": change.findtext(f"{record}Type", ""),
         }
+
+
+def _sparing_root(enforce: Callable[..., Any]) -> Callable[..., Any]:
+    """Exempt the root user from bucket policies, unlike AWS. The tests inspect and prepare the backups as that user."""
+
+    def check(access_key_id: str, iam_action: str, service: str, *more: Any) -> Any:  # noqa: ANN401  # MiniStack's denial
+        denied = enforce(access_key_id, iam_action, service, *more)
+        is_root = access_key_id == os.environ["AWS_ACCESS_KEY_ID"]
+        if is_root and service == "s3" and not isinstance(denied, iam_evaluator.AuthError):
+            return None
+        return denied
+
+    return check
 
 
 def _checking_each(enforce: Callable[..., Any], recorder: Recorder) -> Callable[..., Any]:
