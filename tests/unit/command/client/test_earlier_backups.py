@@ -18,6 +18,12 @@ from tests.fakes.fake_session import FakeSession, aws_error
 from tests.support.statuses import status
 from tests.world import formed
 
+NOT_FOUND_ERRORS = {
+    "Invoke": ("ResourceNotFoundException", 404),
+    "GetParameterHistory": ("ParameterNotFound", 400),
+    "DescribeStacks": ("ValidationError", 400, "The stack does not exist"),
+}
+
 
 @pytest.fixture(autouse=True)
 def _no_earlier_buckets():
@@ -30,15 +36,11 @@ def region(buckets, *, denied=(), has_group=False):
     def respond(operation, request):
         if operation.name in denied:
             raise aws_error("AccessDeniedException", 400)
-        if operation.name == "Invoke":
-            raise aws_error("ResourceNotFoundException", 404)
+        if operation.name in NOT_FOUND_ERRORS:
+            raise aws_error(*NOT_FOUND_ERRORS[operation.name])
         if operation.name == "GetResources":
             assert request["TagFilters"][0]["Key"] == "etcd-aws-cluster-snapshots"
             return {"ResourceTagMappingList": [{"ResourceARN": f"arn:aws:s3:::{name}"} for name in buckets]}
-        if operation.name == "GetParameterHistory":
-            raise aws_error("ParameterNotFound", 400)
-        if operation.name == "DescribeStacks":
-            raise aws_error("ValidationError", 400, "The stack does not exist")
         if operation.name == "DescribeAutoScalingGroups" and has_group:
             return {"AutoScalingGroups": [{"AutoScalingGroupName": "orders"}]}
         if operation.name == "DescribeParameters" and has_group:
