@@ -26,6 +26,7 @@ _NAMES: Final[dict[str, tuple[str, ...]]] = {
         "resolve_principal",
     ),
     "ministack.core.lambda_runtime": (
+        "_HOST_PROCESS_ENV",
         "_detect_runtime_binary",
         "_lock",
         "_workers",

@@ -1,7 +1,11 @@
-"""Runs a function on the Python that its runtime names. MiniStack would run every function on its own Python."""
+"""Runs a function on the Python that its runtime names, and with the lab's environment variables.
+
+MiniStack would use its own Python, and drop the variables of the loopback guard, the clock and the cut connections.
+"""
 
 # ruff: noqa: SLF001  # MiniStack has no public API for this; names.py checks these names at start
 
+import os
 import sys
 from pathlib import Path
 
@@ -18,3 +22,4 @@ def install() -> None:
         return str(python) if python.exists() else program, script
 
     lambda_runtime._detect_runtime_binary = detect_by_version
+    lambda_runtime._HOST_PROCESS_ENV = tuple(os.environ)  # lab/starter.py has chosen them
