@@ -66,7 +66,7 @@ class Capacity:
         is_steady = group.refresh is None and len(group.serving) == len(group.counted) == group.desired
         if group.is_rebalancing:
             group.is_rebalancing = group.refresh is None and len(group.serving) <= group.desired
-        elif not is_steady or max(in_zones) - min(in_zones) <= 1:
+        elif not is_steady or not in_zones or max(in_zones) - min(in_zones) <= 1:
             group.unbalanced_since = None
         else:
             group.unbalanced_since = now if group.unbalanced_since is None else group.unbalanced_since
