@@ -42,10 +42,20 @@ def readiness_problem(status: Mapping[str, Any], size: int) -> str | None:
     return f"{status['healthy_voters']} of {status['voters']} voters are healthy, expected {size} of {size}"
 
 
-def run_status(cluster: str, *options: str, timeout_s: float | None = None) -> subprocess.CompletedProcess[str]:
+def require_readable_status(cluster: str, env: Mapping[str, str]) -> None:
+    """Fail if these credentials cannot read the status. The exit code 1 only means that the cluster is not healthy."""
+    result = run_status(cluster, env=env)
+    if result.returncode not in {0, 1} or not result.stdout:
+        raise RuntimeError(f"etcd-aws status failed: {result.stderr.strip()}")
+
+
+def run_status(
+    cluster: str, *options: str, timeout_s: float | None = None, env: Mapping[str, str] | None = None
+) -> subprocess.CompletedProcess[str]:
     """Run ``etcd-aws status`` out of reach of the terminal's signals, and capture its output."""
     return subprocess.run(
         ["etcd-aws", "status", cluster, *options],
+        env=env,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,

@@ -2,11 +2,12 @@
 
 import os
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 
-from acceptance.status import status_problem
+from acceptance.status import require_readable_status, status_problem
 
 
 @pytest.fixture(autouse=True)
@@ -27,3 +28,16 @@ def test_a_crash_fails_the_step(tmp_path, monkeypatch):
 
     with pytest.raises(RuntimeError, match="ZeroDivisionError"):
         status_problem("orders", 3)
+
+
+@pytest.mark.parametrize(
+    ("script", "is_readable"),
+    [("echo healthy", True), ("echo DEGRADED; exit 1", True), ("echo $ROLE is denied >&2; exit 2", False)],
+)
+def test_a_colleague_can_read_the_status_although_an_earlier_steps_alarm_lasts(tmp_path, script, is_readable):
+    program = tmp_path / "etcd-aws"
+    program.write_text(f"#!/bin/sh\n{script}\n")
+    program.chmod(0o755)
+
+    with nullcontext() if is_readable else pytest.raises(RuntimeError, match="colleague is denied"):
+        require_readable_status("orders", {"PATH": str(tmp_path), "ROLE": "colleague"})
