@@ -62,7 +62,7 @@ def test_a_command_that_advises_force_succeeds_with_it(cluster, line):
         assert forced_code == 0
         assert "took too long" not in output + forced_output
     else:
-        assert re.search("(has|takes) no backups", output)
+        assert "takes no backups" in output
 
 
 def test_size_0_saves_all_data_or_says_how_to_cancel_the_stop(cluster):
