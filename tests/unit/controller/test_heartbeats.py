@@ -5,6 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.controller import reconcile
 from etcd_aws_cluster.core.errors import AwsError, InvariantViolationError
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.stored.record import Stored
@@ -104,8 +105,6 @@ def test_instances_wait_while_the_controller_cannot_decide(fault: Callable[[Worl
 
 
 def test_a_run_that_a_safety_rule_stops_sends_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
-    from etcd_aws_cluster.controller import reconcile  # noqa: PLC0415
-
     def objecting(*_: object) -> None:
         raise InvariantViolationError("INV-0")
 

@@ -11,10 +11,12 @@ from datetime import timedelta
 import pytest
 
 from etcd_aws_cluster.api.metrics import Metric
+from etcd_aws_cluster.controller import reconcile
 from etcd_aws_cluster.controller.background import BackgroundTask
 from etcd_aws_cluster.core.errors import AwsError, InvariantViolationError
 from etcd_aws_cluster.core.facts.model import Transition
 from etcd_aws_cluster.core.observation.view import View
+from etcd_aws_cluster.core.rules.actions import Act, Reason, RemoveMember
 from tests.world import POLL_INTERVALS, World, formed
 
 
@@ -76,9 +78,6 @@ def test_a_run_without_changes_reads_the_group_and_the_record_once() -> None:
 
 def test_an_action_that_would_break_a_safety_rule_stops_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """The planner is replaced by one that removes any member: the second check must stop it."""
-    from etcd_aws_cluster.controller import reconcile  # noqa: PLC0415
-    from etcd_aws_cluster.core.rules.actions import Act, Reason, RemoveMember  # noqa: PLC0415
-
     world = formed()
     victim = world.cluster().voters[0].member_id
     monkeypatch.setattr(reconcile, "plan", lambda *_: Act(action=RemoveMember(victim), reason=Reason.INSTANCE_LEAVING))
