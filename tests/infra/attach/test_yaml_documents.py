@@ -2,6 +2,8 @@
 
 import base64
 import gzip
+import subprocess
+import sys
 
 import pytest
 
@@ -91,3 +93,27 @@ def test_a_template_that_only_rendering_turns_into_yaml_is_not_called_invalid():
 
     assert "cannot be read without rendering it" in warnings
     assert "not valid YAML" not in warnings
+
+
+INTERRUPTED_IMPORT = """
+import sys
+
+class Interrupt:
+    def find_spec(self, name, *_):
+        if name == "yaml.dumper":
+            sys.meta_path.remove(self)
+            raise KeyboardInterrupt
+
+sys.meta_path.insert(0, Interrupt())
+try:
+    from etcd_aws_cdk.attach.user_data import read_file
+    read_file(b"#cloud-config")
+except KeyboardInterrupt:
+    print("interrupted")
+"""
+
+
+def test_ctrl_c_during_the_import_of_pyyaml_causes_no_other_error():
+    result = subprocess.run([sys.executable, "-c", INTERRUPTED_IMPORT], capture_output=True, text=True, check=False)
+
+    assert (result.stdout, result.stderr) == ("interrupted\n", "")
